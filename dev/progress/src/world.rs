@@ -175,12 +175,11 @@ impl<'a> World<'a> {
                 }
                 let before = cluster.events.len();
                 cluster.commit(command);
-                let is_refusal = |event: &&Event| matches!(event, Event::PickRefused { .. });
-                if let Some(refusal) = cluster.events[before..].iter().find(is_refusal)
-                    && !checks::plans::adds_gpus(cluster, &cluster.events[first_event..])
-                {
-                    return Err(format!("refused plan: {refusal:?}"));
-                }
+                checks::plans::check_refusals(
+                    cluster,
+                    &cluster.events[first_event..],
+                    before - first_event,
+                )?;
             }
             checks::plans::check_gpu_quotas(cluster, &cluster.events[first_event..])?;
         }

@@ -3,7 +3,7 @@
 use model::{Attempt, NodeId, RunId};
 use proto::record::{Preempt, Reserve};
 use reactor::placement::Plan;
-use state_machine::Event;
+use state_machine::{Event, PickRefusal};
 
 use super::room::{self, Held, LOCKS, Need};
 use crate::Fault;
@@ -62,15 +62,36 @@ pub(crate) fn check_gpu_quotas(cluster: &Cluster, events: &[Event]) -> Result<()
     Ok(())
 }
 
-/// Whether these events of a plan have given an exclusive task more GPUs than it requests. If it does
-/// not fill its node, a later pick may be refused for that, and is planned again.
-pub(crate) fn adds_gpus(cluster: &Cluster, events: &[Event]) -> bool {
-    events.iter().any(|event| {
-        let Event::Assigned { node, first_seq, .. } = event else { return false };
-        cluster
-            .find(*node, *first_seq)
-            .is_some_and(|placed| placed.at.counted != placed.spec().counted)
-    })
+/// Checks that the state has accepted a command of a plan. `events` are those of the whole plan so far, and
+/// the command's own begin at `first`.
+///
+/// A plan does not know which idle GPUs an exclusive task will get. A later pick may therefore lack one of them, or
+/// the quota for it, and is planned again.
+pub(crate) fn check_refusals(
+    cluster: &Cluster,
+    events: &[Event],
+    first: usize,
+) -> Result<(), Fault> {
+    let with_extra_gpus = events.iter().filter_map(|event| {
+        let Event::Assigned { node, first_seq, .. } = event else { return None };
+        cluster.find(*node, *first_seq).filter(|placed| placed.at.counted != placed.spec().counted)
+    });
+    let with_extra_gpus = Vec::from_iter(with_extra_gpus);
+
+    for event in &events[first..] {
+        let Event::PickRefused { run, reason } = event else { continue };
+        let job = &cluster.state().run(*run).expect("a plan names runs that are there").spec;
+        let wants_gpus = job.tasks.iter().any(|task| task.counted.get(model::gpus::NAME) > 0);
+        let has_taken_them = |placed: &Placed| match reason {
+            PickRefusal::NoRoom => true,
+            PickRefusal::Quota => placed.run.spec.owner == job.owner,
+            _ => false,
+        };
+        if !(wants_gpus && with_extra_gpus.iter().any(has_taken_them)) {
+            return Err(format!("refused plan: {event:?}"));
+        }
+    }
+    Ok(())
 }
 
 /// Checks a preemption just before it is committed, and so after the placements of its plan.

@@ -78,7 +78,7 @@ impl Starts {
         // Without guesses, a task that has no timeout may never pass a reservation.
         let bound_ms = 4 * self.longest_ms.max(LONGEST_S * SECOND) + BUSY_S * SECOND;
         let may_pass = fitting.iter().filter(|need| {
-            passes_by_guess(state, need, waiting) && !has_queue_moved(cluster, need)
+            passes_by_guess(state, need, waiting) && !has_new_blocker(cluster, need, waiting)
         });
         if let Some(key) = self.fitting.update(may_pass.map(|need| need.key()), now_ms, bound_ms) {
             return Err(room::fault("long wait beside room", cluster, key));
@@ -148,7 +148,8 @@ impl Starts {
         let waiting = room::waiting(state);
         let could_run = |need: &Need| {
             let may_pass = passes_by_guess(state, need, &waiting);
-            let is_open = |node: &&Node| may_pass || !is_kept_for_other(state, node, need);
+            let is_open =
+                |node: &&Node| may_pass || !is_kept_for_other(state, node, need, &waiting);
             let nodes = cluster.ready().chain(room::future_machines(state, need)).filter(is_open);
             let has_room = lasting.is_within_limits(need) && lasting.has_room(nodes, need);
 
@@ -187,9 +188,7 @@ fn has_strict_claim(
     need: &Need,
     ends: impl Fn(&Placed) -> bool,
 ) -> bool {
-    let has_same_limit = (ahead.each[LOCKS] > 0 && need.each[LOCKS] > 0)
-        || (ahead.run.spec.owner == need.run.spec.owner && need.is_limited(cluster.state()));
-    if !has_same_limit || ahead.spec().priority < need.spec().priority {
+    if !may_claim_limit(cluster.state(), ahead, need) {
         return false;
     }
 
@@ -200,16 +199,33 @@ fn has_strict_claim(
     is_blocked_for(0) && !is_blocked_for(ahead.waited_ms(cluster.now_ms) * 5 / 8)
 }
 
-/// Whether a task with a higher priority, or an older one with the same, was placed in this second.
+/// Whether `ahead` can keep a quota or a lock from `need` while it waits.
+fn may_claim_limit(state: &State, ahead: &Need, need: &Need) -> bool {
+    let has_same_limit = (ahead.each[LOCKS] > 0 && need.each[LOCKS] > 0)
+        || (ahead.run.spec.owner == need.run.spec.owner && need.is_limited(state));
+    has_same_limit && ahead.spec().priority >= need.spec().priority
+}
+
+/// Whether an attempt that was placed in this second is in the way of a task that keeps room, quota or a lock
+/// from `need`, and is ahead of `need` itself.
 ///
-/// The wait of `need` then counts anew: the new attempt can block a task that keeps room or quota, and
-/// is too young for a guess to pass. An array does that once for each element.
-fn has_queue_moved(cluster: &Cluster, need: &Need) -> bool {
+/// The wait of `need` then counts anew, because that attempt is too young for a guess to pass. An array does
+/// that once for each element.
+fn has_new_blocker(cluster: &Cluster, need: &Need, waiting: &[Need]) -> bool {
+    let state = cluster.state();
     let own_rank = (need.spec().priority, Reverse((need.id, need.task)));
+    let blocks = |placed: &Placed, other: &Need| {
+        let reservation = state.sharing().reservation((other.id, other.task));
+        let takes_room = reservation.is_some_and(|one| one.nodes.contains(&placed.live.node));
+        takes_room || may_claim_limit(state, other, need)
+    };
+
     cluster.events.iter().any(|event| {
-        let Event::Assigned { run: id, task, .. } = event else { return false };
-        let Some(run) = cluster.state().run(*id) else { return false };
-        (run.spec.tasks[*task as usize].priority, Reverse((*id, *task))) > own_rank
+        let Event::Assigned { node, first_seq, .. } = event else { return false };
+        let Some(placed) = cluster.find(*node, *first_seq) else { return false };
+        let rank = (placed.spec().priority, Reverse((placed.at.run, placed.at.task)));
+        let mut others = waiting.iter().filter(|other| !need.is_of((other.id, other.task)));
+        rank > own_rank && others.any(|other| blocks(&placed, other))
     })
 }
 
@@ -223,9 +239,11 @@ fn passes_by_guess(state: &State, need: &Need, waiting: &[Need]) -> bool {
     estimate::guess(state, &need.run, (need.id, need.task)).is_some() && !higher.any(is_kept_for)
 }
 
-fn is_kept_for_other(state: &State, node: &Node, need: &Need) -> bool {
+/// Whether another task keeps this node, or the quota or the lock that `need` would use there.
+fn is_kept_for_other(state: &State, node: &Node, need: &Need, waiting: &[Need]) -> bool {
+    let mut others = waiting.iter().filter(|other| !need.is_of((other.id, other.task)));
     let mut reservations = state.sharing().reservations().iter();
-    need.is_limited(state)
+    others.any(|other| may_claim_limit(state, other, need))
         || reservations.any(|one| one.nodes.contains(&node.id) && !need.is_of(one.task))
 }
 
