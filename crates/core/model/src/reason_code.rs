@@ -79,6 +79,8 @@ named_enum! {
         Children = "children",
         /// It waits for its next attempt.
         Backoff = "backoff",
+        /// It ends unless a node takes it in time.
+        PendingTimeout = "pending_timeout",
         /// Placement is paused because a disk is nearly full.
         DiskReserve = "disk_reserve",
         /// Placement is paused because the node is shutting down.

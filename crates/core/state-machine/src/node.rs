@@ -335,7 +335,8 @@ impl Node {
             .all(|(lender, seq)| lender != seq && self.assigned.contains_key(lender))
     }
 
-    pub(crate) fn borrowers_of(&self, lender: u64) -> impl Iterator<Item = u64> + '_ {
+    /// The assignments that have borrowed CPUs of this one.
+    pub fn borrowers_of(&self, lender: u64) -> impl Iterator<Item = u64> + '_ {
         self.borrowers.range((lender, 0)..=(lender, u64::MAX)).map(|(_, seq)| *seq)
     }
 

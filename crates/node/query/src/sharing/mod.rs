@@ -110,7 +110,7 @@ pub fn reservations(view: &View, now_ms: u64) -> Vec<api::Reservation> {
             nodes: Vec::from_iter(BTreeSet::from_iter(
                 one.nodes.iter().map(|id| view.node_name(*id)),
             )),
-            text: expected::start_text(&one, now_ms),
+            text: expected::start_text(&view.state, &one, now_ms),
         })
     };
     plan(view, now_ms)

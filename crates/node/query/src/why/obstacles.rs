@@ -94,8 +94,10 @@ impl Context<'_> {
     fn of_nodes(&self, nodes: &[&Node], task: &TaskSpec) -> Option<Reason> {
         let (mut reason, lack) =
             self.obstacle(if nodes.len() == 1 { &nodes[0].name } else { ANY }, nodes[0], task)?;
-        reason.holders =
-            lack.map_or(Vec::new(), |lack| holders::of(&self.view.state, nodes, &lack));
+        if let Some(lack) = lack {
+            reason.holders = holders::of(&self.view.state, nodes, &lack);
+            reason.text.extend(self.victims_of_others(nodes));
+        }
         if let [node] = nodes {
             reason.node = node.name.clone();
         } else {
@@ -129,6 +131,8 @@ impl Context<'_> {
         let when_idle = Room { limits, ..Room::empty(node) }.fit(&demand, 1);
         let hides_disk = matches!(when_idle, Err(Misfit::Disk)) && !matches!(misfit, Misfit::Disk);
 
+        let after_loan = self.after_loan(node, task, &misfit);
+        let task = after_loan.as_ref().unwrap_or(task);
         let lack = lacking(node, task, &misfit);
         let mut reason = self.misfit(name, node, task, misfit);
         if hides_disk {
@@ -137,6 +141,20 @@ impl Context<'_> {
             reason.change.push_str(&format!("; and {cure}"));
         }
         Some((reason, lack))
+    }
+
+    /// A child without the CPUs that it can borrow on a full node, if it then lacks only memory there.
+    fn after_loan(&self, node: &Node, task: &TaskSpec, misfit: &Misfit) -> Option<TaskSpec> {
+        let loan_milli =
+            super::parents::lendable_cpu_milli(&self.view.state, &self.resolved.spec, node);
+        let free = node.capacity.beyond(node.allocated);
+        let cpu_milli = task.resources.cpu_milli.saturating_sub(loan_milli);
+        let lacks_only_memory =
+            cpu_milli <= free.cpu_milli && task.resources.memory_bytes > free.memory_bytes;
+        if *misfit != Misfit::Full || loan_milli == 0 || !lacks_only_memory {
+            return None;
+        }
+        Some(TaskSpec { resources: Resources { cpu_milli, ..task.resources }, ..task.clone() })
     }
 
     /// What makes a drained node take work again.

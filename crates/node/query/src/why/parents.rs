@@ -1,11 +1,49 @@
-//! Points out that a run waits for what its parent or its submitting batch job holds, which may be for ever.
+//! Explains the waits of children: for CPUs that their parent has lent, and for what it holds, which may be for ever.
 
-use model::RunId;
-use state_machine::{Run, State};
+use std::collections::BTreeSet;
 
-use super::answer::{Reason, ReasonCode};
+use model::{JobSpec, RunId};
+use reactor::placement::Expected;
+use state_machine::{Node, Run, State};
 
-/// Adds that to the reasons of a queued task for which it holds.
+use super::answer::{Reason, ReasonCode, some_of};
+
+/// How much of its parent's CPUs a job could borrow on this node, in thousandths.
+pub(super) fn lendable_cpu_milli(state: &State, job: &JobSpec, node: &Node) -> u64 {
+    let lender = job.graph.parent.and_then(|parent| state.lender(parent));
+    lender
+        .filter(|lender| lender.node == node.id)
+        .map_or(0, |lender| node.lendable_cpu_milli(lender.seq))
+}
+
+/// The reason for a child if other children have borrowed all CPUs of their parent.
+pub(super) fn loan_of_sibling(state: &State, id: RunId, run: &Run) -> Option<Reason> {
+    let parent = run.spec.graph.parent?;
+    let lender = state.lender(parent)?;
+    let node = state.node(lender.node)?;
+    let borrowers = node.borrowers_of(lender.seq).filter_map(|seq| node.assigned.get(&seq));
+    let siblings: BTreeSet<RunId> =
+        borrowers.map(|at| at.run).filter(|other| *other != id).collect();
+    if siblings.is_empty() || node.lendable_cpu_milli(lender.seq) > 0 {
+        return None;
+    }
+
+    let siblings = some_of(siblings.iter().map(|sibling| format!("run {sibling}")));
+    let parent = parent.attempt.element.run;
+    Some(Reason::new(
+        ReasonCode::Behind,
+        format!("the CPUs of its parent, run {parent}, are lent to {siblings}"),
+        "an element that has borrowed them ends, or other CPUs become free",
+    ))
+}
+
+/// Whether the start of a child is expected for the end of its own parent.
+pub(super) fn waits_for_own(run: &Run, start: &Expected) -> bool {
+    let parent = run.spec.graph.parent.map(|parent| parent.attempt.element.run);
+    start.waits_for.is_some_and(|(_, awaited)| Some(awaited) == parent)
+}
+
+/// Adds to each reason of a queued task whether its ancestor or its batch job holds what it lacks.
 pub(super) fn note(state: &State, run: &Run, reasons: &mut [Reason]) {
     let parent = |run: &Run| {
         run.spec

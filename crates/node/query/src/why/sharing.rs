@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use history::{ElementRecord, StateSet};
 use model::{Actor, RangeSet, RunId, StopCause, TaskPosition, TaskSpec, text};
 use proto::api::OwnerShare;
-use state_machine::Run;
+use state_machine::{Node, Run};
 
 use super::answer::{Reason, ReasonCode, count_of};
 use super::context::Context;
@@ -85,6 +85,35 @@ impl Context<'_> {
         );
         let change = "they write their checkpoints or end, and are killed after their grace period";
         (!victims.is_empty()).then(|| Reason::new(ReasonCode::Preempts, text, change))
+    }
+
+    /// Ends the reason about full nodes with an attempt that is being stopped there for another run, and with who
+    /// gets its room.
+    pub(super) fn victims_of_others(&self, nodes: &[&Node]) -> Option<String> {
+        let state = &self.view.state;
+        if state.sharing().preemptible().is_empty() {
+            return None;
+        }
+
+        let mut assigned = nodes.iter().flat_map(|node| node.assigned.values());
+        let (victim, preemptor) = assigned.find_map(|at| {
+            let run = state.run(at.run)?;
+            let (cause, because) =
+                run.tasks[at.task as usize].live.get(&at.ordinal)?.stop.as_ref()?;
+            let Actor::Run(by) = because.actor else { return None };
+            let is_for_other = *cause == StopCause::Preemption && by != self.resolved.run;
+            is_for_other.then_some((at.run, by))
+        })?;
+
+        let still_waits = state
+            .run(preemptor)
+            .is_some_and(|run| run.tasks.iter().any(|task| !task.queued.is_empty()));
+        let who = if still_waits {
+            "has a higher priority and gets the room first"
+        } else {
+            "no longer needs the room"
+        };
+        Some(format!("; run {victim} is being stopped for run {preemptor}, which {who}"))
     }
 
     /// The reason why a task does not preempt what has a lower priority and allows that.

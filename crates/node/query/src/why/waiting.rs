@@ -85,10 +85,13 @@ fn not_chosen(
     chosen: u64,
 ) -> Why {
     let mut group = context.group(task, ordinals, TaskState::Queued);
-    group.since_ms = since(run, &run.tasks[task as usize], ordinals);
+    let task_run = &run.tasks[task as usize];
+    group.since_ms = since(run, task_run, ordinals);
 
     // If no node suits it, its place in the queue does not matter.
-    let queue_position = if context.suits_no_node(&run.spec, context.spec(task)) {
+    let first = with_raised_memory(context.spec(task), task_run, ordinals.first());
+    let suits_no_node = context.suits_no_node(&run.spec, &first);
+    let queue_position = if suits_no_node {
         QueuePosition::default()
     } else {
         context.queue_position(task, context.spec(task))
@@ -101,9 +104,17 @@ fn not_chosen(
     group.reasons.extend(context.preempted(run, task, ordinals));
     group.reasons.extend(obstacles(context, run, task, &turn, plan, &queue_position, chosen));
     parents::note(&view.state, run, &mut group.reasons);
+    let loan = parents::loan_of_sibling(&view.state, context.resolved.run, run);
+    // The planner expects that loan back only with the end of the parent, which may itself wait for this run.
+    let start = turn.start().filter(|start| loan.is_none() || !parents::waits_for_own(run, start));
+    group.reasons.extend(loan);
+    group.reasons.extend(pending_timeout(context, task, group.since_ms));
+
+    let has_outgrown_all = suits_no_node && first.resources != context.spec(task).resources;
     group.expected = match super::awaited::Wait::for_recovery(&view.state) {
         Some(wait) => Some(wait.expected()),
-        None => expected::of_queued(&view.state, now_ms, run, queued, turn.start()),
+        None if has_outgrown_all => return group,
+        None => expected::of_queued(&view.state, now_ms, run, queued, start),
     };
 
     // The speed of the queue says nothing about a task that waits for something in particular.
@@ -115,6 +126,29 @@ fn not_chosen(
     let ahead = if is_in_line { queue_position.elements } else { None };
     group.usual = context.usual(task, ahead.map(|elements| elements + chosen));
     group
+}
+
+/// The task as one of its elements needs it, which is more memory after `on_oom`.
+fn with_raised_memory(spec: &TaskSpec, task_run: &TaskRun, ordinal: Option<u32>) -> TaskSpec {
+    let raised_bytes = ordinal.map_or(0, |ordinal| task_run.raised_memory_bytes(ordinal));
+    TaskSpec { resources: spec.resources_at(raised_bytes), ..spec.clone() }
+}
+
+/// Until when elements may wait for their first node. `since_ms` is 0 for those that have had one.
+fn pending_timeout(context: &Context<'_>, task: TaskPosition, since_ms: u64) -> Option<Reason> {
+    let timeout_ms = context.spec(task).pending_timeout_ms;
+    if timeout_ms == 0 || since_ms == 0 {
+        return None;
+    }
+
+    let until_ms = since_ms.saturating_add(timeout_ms);
+    let left = text::duration_ms(until_ms.saturating_sub(context.conditions.now_ms));
+    let reason = Reason::new(
+        ReasonCode::PendingTimeout,
+        format!("it ends as `dead` unless a node takes it within {left}"),
+        "a node takes it; or submit it again with a longer `--pending-timeout`",
+    );
+    Some(Reason { until_ms, ..reason })
 }
 
 /// All reasons why the remaining queued elements of a task are not placed.
@@ -151,9 +185,7 @@ fn obstacles(
         Some(elements) => elements.first().map(|(ordinal, _)| *ordinal),
         None => task_run.queued.first(),
     };
-    let raised_bytes = first.map_or(0, |first| task_run.raised_memory_bytes(first));
-    let resources = spec.resources_at(raised_bytes);
-    let mut spec = TaskSpec { resources, ..spec.clone() };
+    let mut spec = with_raised_memory(spec, task_run, first);
     if let Some(elements) = present {
         spec.nodes.names = elements.iter().map(|(_, node)| node.to_string()).collect();
     }

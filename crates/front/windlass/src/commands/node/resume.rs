@@ -45,6 +45,10 @@ pub(super) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let name = printable(&node.name);
     let message = if !answer.was_drained {
         format!("{name} was not drained")
+    } else if node.state == model::NodeState::Disconnected {
+        format!("{name} is no longer drained, but it is not connected; start it again")
+    } else if node.state == model::NodeState::Degraded {
+        format!("{name} is no longer drained, but it is degraded: {}", printable(&node.reason))
     } else if has_worker(&node) {
         format!("{name} takes work again")
     } else {

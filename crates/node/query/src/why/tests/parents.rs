@@ -65,3 +65,33 @@ fn a_task_may_not_wait_for_a_run_that_needs_its_quota() {
     submit(&mut world, Some(middle), 201);
     assert!(!may_wait(&world, top, "2"));
 }
+
+/// A node that the parent in run 1 fills with its CPU, and on which 100 bytes are free.
+fn filled_by_a_parent() -> (World, Parent) {
+    let mut world = World::new(&[]);
+    world.register_with(0, Resources { cpu_milli: 1000, memory_bytes: 200 });
+    submit(&mut world, None, 100);
+    let parent = start(&mut world, 1);
+    (world, parent)
+}
+
+#[test]
+fn a_child_waits_for_the_sibling_that_has_the_loan_and_not_for_its_parent() {
+    let (mut world, parent) = filled_by_a_parent();
+    submit(&mut world, Some(parent), 0);
+    start(&mut world, 2);
+    submit(&mut world, Some(parent), 0);
+
+    let why = format!("{:#?}", world.why("3"));
+    assert!(why.contains("the CPUs of its parent, run 1, are lent to run 2"), "{why}");
+    assert!(!why.contains("the end of run 1"), "{why}");
+}
+
+#[test]
+fn cpus_that_a_child_can_borrow_are_not_lacking() {
+    let (mut world, parent) = filled_by_a_parent();
+    submit(&mut world, Some(parent), 150);
+
+    let text = &world.why("2")[0].reasons[0].text;
+    assert!(text.contains("too few free resources: memory") && !text.contains("cpus"), "{text}");
+}

@@ -107,3 +107,16 @@ fn a_retry_on_each_node_names_the_memory_that_it_lacks_while_another_node_is_abs
         |reason: &Reason| reason.text.contains("memory (needs 2 GiB; 1 GiB of 2 GiB");
     assert!(reasons.iter().any(lacks_memory), "{reasons:#?}");
 }
+
+#[test]
+fn the_end_of_the_pending_timeout_is_shown() {
+    let mut world = World::new(&[1]);
+    world.submit(task(1000));
+    world.place();
+    world.submit(TaskSpec { pending_timeout_ms: 300_000, ..task(1000) });
+    world.conditions.now_ms += 60_000;
+
+    let reason = world.why("2").remove(0).reasons.pop().unwrap();
+    assert_eq!(reason.text, "it ends as `dead` unless a node takes it within 4m 0s");
+    assert_eq!((reason.code, reason.until_ms), (ReasonCode::PendingTimeout, 301_000));
+}
