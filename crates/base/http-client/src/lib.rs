@@ -3,24 +3,28 @@
 //! Each request has a connection of its own, so a failure says whether anything was sent. This crate
 //! must never retry, follow a redirect, or wait or read without a limit.
 
+mod connect;
 mod proxy;
 
-use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::error::Error as StdError;
+use std::net::IpAddr;
+use std::pin::Pin;
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
-use http::{HeaderMap, HeaderValue, Request, Response, Uri, header};
+use connect::Refusal;
+use http::{HeaderMap, HeaderValue, Request, Response, header};
 use http_body_util::{BodyExt, Full};
-use hyper_util::rt::TokioIo;
+use hyper_rustls::HttpsConnector;
+use hyper_util::client::legacy;
+use hyper_util::rt::TokioExecutor;
 pub use proxy::Proxy;
 pub use tls_client::Authorities;
-use tokio::net::{TcpStream, lookup_host};
-use tokio::time::{Instant, timeout_at};
-use tokio_rustls::client::TlsStream;
-use tokio_util::either::Either;
+use tokio::time::timeout;
+use tower::ServiceExt as _;
+use tower::timeout::Timeout;
 
-type Stream = Either<TlsStream<TcpStream>, TcpStream>;
+const USER_AGENT: &str = concat!("windlass/", env!("CARGO_PKG_VERSION"));
 
 /// Sends requests.
 #[derive(Clone)]
@@ -59,14 +63,14 @@ pub enum Error {
         /// The host in the URL.
         host: String,
         /// Why its lookup, the connection or the handshake has failed.
-        cause: io::Error,
+        cause: String,
     },
     /// The request may have had its effect, but the time is over.
     #[error("no response within {} s", .0.as_secs())]
     Late(Duration),
     /// The request may have had its effect, but the connection has broken off.
     #[error("the request failed: {0}")]
-    Broken(hyper::Error),
+    Broken(String),
 }
 
 impl Client {
@@ -84,108 +88,82 @@ impl Client {
 
     /// Sends a request to its URL. A response with any status is a success.
     pub async fn send(&self, request: Request<Vec<u8>>) -> Result<Response<Vec<u8>>, Error> {
-        let deadline = Instant::now() + self.timeout;
-        let url = request.uri().clone();
-        let request = for_origin(request).ok_or(Error::InvalidUrl)?;
-        let connected = timeout_at(deadline, self.connect(&url)).await;
-        let stream = connected.unwrap_or_else(|late| Err(unreachable(&url, late.into())))?;
-        let response = timeout_at(deadline, self.exchange(stream, request)).await;
-        response.map_err(|_| Error::Late(self.timeout))?.map_err(Error::Broken)
+        timeout(self.timeout, self.exchange(request))
+            .await
+            .map_err(|_| Error::Late(self.timeout))?
     }
 
-    async fn connect(&self, url: &Uri) -> Result<Stream, Error> {
-        let (is_tls, usual_port) = match url.scheme_str() {
-            Some("https") => (true, 443),
-            Some("http") => (false, 80),
-            _ => return Err(Error::InvalidUrl),
-        };
-        let failed = |cause| unreachable(url, cause);
-        let stream = self.open(url, url.port_u16().unwrap_or(usual_port)).await?;
-        stream.set_nodelay(true).map_err(failed)?;
-        if !is_tls {
-            return Ok(Either::Right(stream));
-        }
-        self.authorities.secure(host(url), stream).await.map(Either::Left).map_err(failed)
-    }
-
-    /// Connects to the addresses that were checked, so that a second lookup cannot give another.
-    async fn open(&self, url: &Uri, port: u16) -> Result<TcpStream, Error> {
-        let host = host(url);
-        let failed = |cause| unreachable(url, cause);
-        let proxy = self.proxy.as_ref().filter(|proxy| proxy.is_for(host));
-        if let Some(proxy) = proxy
-            && !self.resolves_here
-            && host.parse::<IpAddr>().is_err()
-        {
-            return proxy.tunnel(&format!("{host}:{port}")).await.map_err(failed);
-        }
-
-        let addresses: Vec<SocketAddr> = lookup_host((host, port)).await.map_err(failed)?.collect();
-        if let Some(what) = addresses.iter().find_map(|address| (self.forbids)(address.ip())) {
-            return Err(Error::Forbidden { host: host.to_owned(), what });
-        }
-
-        let mut failure = io::Error::other("it has no address");
-        for address in addresses {
-            let connected = match proxy.filter(|proxy| proxy.is_for(&address.ip().to_string())) {
-                Some(proxy) => proxy.tunnel(&address.to_string()).await,
-                None => TcpStream::connect(address).await,
+    /// Boxed, so that hyper's client is compiled in this crate, and not in that of each caller.
+    fn exchange(&self, request: Request<Vec<u8>>) -> Exchange<'_> {
+        Box::pin(async move {
+            let url = request.uri();
+            let host = match (url.scheme_str(), url.host()) {
+                (Some("http" | "https"), Some(host)) => host_port::host(host).to_owned(),
+                _ => return Err(Error::InvalidUrl),
             };
-            match connected {
-                Ok(stream) => return Ok(stream),
-                Err(error) => failure = error,
-            }
-        }
-        Err(failed(failure))
-    }
 
-    async fn exchange(
-        &self,
-        stream: Stream,
-        request: Request<Full<Bytes>>,
-    ) -> hyper::Result<Response<Vec<u8>>> {
-        let (mut sender, connection) =
-            hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
-        let mut response = std::pin::pin!(async {
-            let (head, mut body) = sender.send_request(request).await?.into_parts();
+            let sent = self.of_hyper().request(with_own_headers(request)).await;
+            let (head, mut body) = sent.map_err(|error| failure(host, &error))?.into_parts();
+
             let mut bytes = Vec::new();
             while bytes.len() < self.body_bytes_max
                 && let Some(frame) = body.frame().await
             {
-                bytes.extend_from_slice(&frame?.into_data().unwrap_or_default());
+                let frame = frame.map_err(|error| Error::Broken(cause(&error)))?;
+                bytes.extend_from_slice(&frame.into_data().unwrap_or_default());
             }
             bytes.truncate(self.body_bytes_max);
             Ok(Response::from_parts(head, bytes))
+        })
+    }
+
+    fn of_hyper(
+        &self,
+    ) -> legacy::Client<impl legacy::connect::Connect + Clone + use<>, Full<Bytes>> {
+        // It ends before the request does, so that a late request is one that may have been sent.
+        let connect_timeout = self.timeout * 9 / 10;
+        let client = self.clone();
+        let tcp = tower::service_fn(move |url| {
+            Box::pin(connect::open(client.clone(), url, connect_timeout))
         });
-        tokio::select! {
-            response = &mut response => response,
-            _ = connection => response.await,
-        }
+        let secured = HttpsConnector::from((tcp, self.authorities.config()));
+        legacy::Client::builder(TokioExecutor::new())
+            .pool_max_idle_per_host(0)
+            .retry_canceled_requests(false)
+            .build(Timeout::new(secured, connect_timeout).map_future(Box::pin))
     }
 }
 
-/// The request as a server expects it: the host in a header, and only the path in the first line.
-fn for_origin(request: Request<Vec<u8>>) -> Option<Request<Full<Bytes>>> {
-    let (mut head, body) = request.into_parts();
-    let url = std::mem::take(&mut head.uri);
-    let is_own = |host: &HeaderValue| url.authority().is_some_and(|own| host == own.as_str());
-    let signed_host = head.headers.remove(header::HOST).filter(is_own);
-    let query = url.query().map(|query| format!("?{query}")).unwrap_or_default();
-    head.uri = format!("{}{query}", url.path()).parse().ok()?;
-    // Envoy and others take `name:443` for another host than `name`.
-    let authority = url.authority()?.as_str();
-    let usual = if url.scheme_str() == Some("https") { ":443" } else { ":80" };
-    let host = authority.strip_suffix(usual).unwrap_or(authority);
-    let own = [
-        (header::HOST, signed_host.map_or_else(|| host.parse().ok(), Some)?),
-        (header::CONNECTION, HeaderValue::from_static("close")),
-        (header::CONTENT_LENGTH, body.len().into()),
-        (header::USER_AGENT, concat!("windlass/", env!("CARGO_PKG_VERSION")).parse().ok()?),
-    ];
-    for (name, value) in own {
-        head.headers.insert(name, value);
+type Exchange<'a> = Pin<Box<dyn Future<Output = Result<Response<Vec<u8>>, Error>> + Send + 'a>>;
+
+/// Keeps a `Host` only if it is that of the URL, which may have been signed. Otherwise hyper adds it.
+fn with_own_headers(mut request: Request<Vec<u8>>) -> Request<Full<Bytes>> {
+    let own_host = request.uri().authority().map(|own| own.as_str().to_owned());
+    let length = request.body().len();
+    let headers = request.headers_mut();
+    if headers.get(header::HOST).is_some_and(|host| own_host.is_none_or(|own| *host != own)) {
+        headers.remove(header::HOST);
     }
-    Some(Request::from_parts(head, Full::from(body)))
+    headers.insert(header::CONNECTION, HeaderValue::from_static("close"));
+    headers.insert(header::CONTENT_LENGTH, length.into());
+    headers.insert(header::USER_AGENT, HeaderValue::from_static(USER_AGENT));
+    request.map(Full::from)
+}
+
+fn failure(host: String, error: &legacy::Error) -> Error {
+    if !error.is_connect() {
+        return Error::Broken(cause(error));
+    }
+    match error.source().and_then(|source| source.downcast_ref()) {
+        Some(Refusal::Forbidden(what)) => Error::Forbidden { host, what },
+        _ => Error::Unreachable { host, cause: cause(error) },
+    }
+}
+
+/// The innermost error, since those around it only name the layers of hyper.
+fn cause(error: &(dyn StdError + 'static)) -> String {
+    let innermost = std::iter::successors(Some(error), |&error| error.source()).last();
+    innermost.unwrap_or(error).to_string()
 }
 
 /// How long a response asks its client to wait, in seconds or until a date.
@@ -195,14 +173,6 @@ pub fn retry_after(headers: &HeaderMap) -> Option<Duration> {
         Ok(seconds) => Duration::try_from_secs_f64(seconds).ok(),
         Err(_) => httpdate::parse_http_date(text).ok()?.duration_since(SystemTime::now()).ok(),
     }
-}
-
-fn host(url: &Uri) -> &str {
-    host_port::host(url.host().unwrap_or_default())
-}
-
-fn unreachable(url: &Uri, cause: io::Error) -> Error {
-    Error::Unreachable { host: host(url).to_owned(), cause }
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! Calls servers on loopback that the tests start.
 
 use std::io::{Read, Write};
-use std::net::TcpListener;
+use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::thread::JoinHandle;
 
 use rustls::pki_types::PrivateKeyDer;
@@ -102,15 +102,34 @@ async fn the_certificate_of_the_server_is_verified() {
     assert!(Authorities::from_pem("no certificate").is_none());
 }
 
-#[test]
-fn the_usual_port_is_not_named_unless_it_is_signed() {
-    let host = |request: http::request::Builder| {
-        for_origin(request.body(Vec::new()).unwrap()).unwrap().headers()[header::HOST].clone()
-    };
-    assert_eq!(host(Request::post("https://a.example:443/")), "a.example");
-    assert_eq!(host(Request::post("http://a.example:443/")), "a.example:443");
-    assert_eq!(host(Request::post("https://a:443/").header("host", "a:443")), "a:443");
-    assert_eq!(host(Request::post("https://a/").header("host", "other")), "a");
+#[tokio::test]
+async fn the_usual_port_is_not_named_unless_it_is_signed() {
+    for (given, sent) in [("other", "out.invalid"), ("out.invalid:80", "out.invalid:80")] {
+        let (client, proxy) = behind_proxy("200 OK");
+        let request = Request::post("http://out.invalid:80/").header("host", given);
+        client.send(request.body(BODY.into()).unwrap()).await.unwrap();
+        let asked = proxy.join().unwrap();
+        assert!(asked.contains(&format!("\r\nhost: {sent}\r\n")), "{asked}");
+    }
+}
+
+#[tokio::test]
+async fn an_address_that_does_not_answer_leaves_time_for_the_next() {
+    let (alive, server) = serve(OK, None);
+    // Once the queue of a listener is full, the kernel ignores further connections.
+    let socket = tokio::net::TcpSocket::new_v4().unwrap();
+    socket.bind(([127, 0, 0, 2], alive.port()).into()).unwrap();
+    let listener = socket.listen(0).unwrap();
+    let dead = listener.local_addr().unwrap();
+    let connect = || TcpStream::connect_timeout(&dead, Duration::from_millis(300)).ok();
+    let _queued = Vec::from_iter(std::iter::from_fn(connect));
+
+    let url = format!("http://two.invalid:{}", alive.port()).parse().unwrap();
+    let connecting = connect::directly(url, vec![dead, alive], Duration::from_secs(2));
+    let connection = timeout(Duration::from_secs(60), connecting).await.unwrap().unwrap();
+    assert_eq!(connection.inner().peer_addr().unwrap(), alive);
+    drop(connection);
+    server.join().unwrap();
 }
 
 #[test]
@@ -160,5 +179,8 @@ async fn a_proxy_is_given_the_name_or_the_address_that_was_checked() {
         Err(Error::Forbidden { .. })
     ));
     let refused = post(client, "https://out.invalid/".into()).await.unwrap_err();
-    assert!(matches!(refused, Error::Unreachable { .. }) && refused.to_string().contains("407"));
+    assert!(
+        matches!(refused, Error::Unreachable { .. })
+            && refused.to_string().contains("authorization required")
+    );
 }

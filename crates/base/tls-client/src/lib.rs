@@ -15,7 +15,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-/// Read for the first `https` URL.
+/// Read when they are first needed.
 static OF_SYSTEM: LazyLock<Arc<ClientConfig>> = LazyLock::new(|| config(roots(of_system())));
 
 /// Certificate authorities; by default those of the system.
@@ -36,7 +36,12 @@ impl Authorities {
 
     /// Speaks TLS on a connection, if one of the authorities vouches for `host`.
     pub async fn secure(&self, host: &str, stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
-        connect(self.0.clone().unwrap_or_else(|| OF_SYSTEM.clone()), host, stream).await
+        connect(self.config(), host, stream).await
+    }
+
+    /// The configuration of a client that trusts them.
+    pub fn config(&self) -> Arc<ClientConfig> {
+        self.0.clone().unwrap_or_else(|| OF_SYSTEM.clone())
     }
 }
 
