@@ -6,7 +6,6 @@
 //! This crate must never know what a document means, or read a file.
 
 mod compose;
-mod encoding;
 mod fault;
 mod node;
 mod read;
@@ -15,9 +14,9 @@ mod syntax;
 mod tag;
 #[cfg(test)]
 mod tests;
+pub mod text;
 
 pub use compose::Taken;
-pub use encoding::{MARK_BYTES_MAX, OtherEncoding, without_mark};
 pub use fault::{Fault, Position, closest, could_mean};
 pub use node::Node;
 pub use read::{Limits, read, read_items};

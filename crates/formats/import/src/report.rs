@@ -174,8 +174,3 @@ fn printable(text: &str) -> String {
     }
     shown
 }
-
-/// The text without a byte order mark.
-pub(crate) fn without_mark(text: &str) -> &str {
-    text.strip_prefix('\u{feff}').unwrap_or(text)
-}

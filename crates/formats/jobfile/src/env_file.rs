@@ -39,7 +39,7 @@ pub(crate) fn read(paths: &Value, read_file: ReadFile<'_>, faults: &mut Faults) 
 
 /// The variables of a file, or the number of its first faulty line and what is wrong with it.
 fn parse(text: &str) -> Result<Map<String, Value>, (usize, &'static str)> {
-    let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n");
+    let text = text.replace("\r\n", "\n").replace('\r', "\n");
     let mut variables = Map::new();
     let mut rest = text.trim_start();
     while !rest.is_empty() {
@@ -141,7 +141,7 @@ mod tests {
             ("A=\"b\r\nc\"", "b\nc"),
             ("A=first\nA=last", "last"),
         ] {
-            let found = parse(&format!("\u{feff}# it's a comment\r\n\r\n  {line}\r\nZ=z")).unwrap();
+            let found = parse(&format!("# it's a comment\r\n\r\n  {line}\r\nZ=z")).unwrap();
             assert_eq!(Value::from(found), serde_json::json!({ "A": value, "Z": "z" }), "{line}");
         }
     }

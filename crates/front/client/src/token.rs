@@ -27,11 +27,8 @@ pub fn read(path: &Path) -> Result<String, Failure> {
     Ok(token.to_owned())
 }
 
-/// The text without the byte-order mark that an editor may have added.
 fn read_text(path: &Path) -> io::Result<String> {
-    let mut bytes = Vec::new();
-    File::open(path)?.take(FILE_BYTES_MAX).read_to_end(&mut bytes)?;
-    io::read_to_string(document::without_mark(&bytes).map_err(io::Error::other)?)
+    io::read_to_string(document::text::Reader::new(File::open(path)?.take(FILE_BYTES_MAX)))
 }
 
 /// Whether this is the token of a login by single sign-on.
@@ -82,7 +79,7 @@ mod tests {
             assert_eq!(read(&path).unwrap(), "secret");
         }
         fs::write(&path, b"\xff\xfes\0e\0").unwrap();
-        assert!(read(&path).unwrap_err().message.contains("UTF-16"));
+        assert_eq!(read(&path).unwrap(), "se");
     }
 
     #[test]

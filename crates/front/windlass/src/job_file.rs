@@ -12,7 +12,7 @@ use tonic::Status;
 
 use crate::failure::Failure;
 use crate::show::out;
-use crate::{input, left_behind, working_dir};
+use crate::{left_behind, working_dir};
 
 /// A job file that has been read.
 pub(crate) struct JobFile {
@@ -31,22 +31,17 @@ pub(crate) fn read_text(path: &Path, bytes_max: usize) -> Result<(String, String
         let file: Box<dyn Read> =
             if is_stdin { Box::new(io::stdin().lock()) } else { Box::new(File::open(path)?) };
         let mut bytes = Vec::new();
-        input::text(file)?.take(bytes_max as u64 + 1).read_to_end(&mut bytes).map(|_| bytes)
+        file.take(bytes_max as u64 + 1).read_to_end(&mut bytes).map(|_| bytes)
     };
     let failed = |why: String| Failure::usage(format!("cannot read `{name}`: {why}"));
     let bytes = read().map_err(|error| failed(error.to_string()))?;
     if bytes.len() > bytes_max {
         return Err(failed(format!("it is larger than {}", model::text::size(bytes_max as u64))));
     }
-    let text = String::from_utf8(bytes).map_err(|error| {
-        if error.as_bytes().contains(&0) {
-            return failed("it is not text".to_owned())
-                .hint("save a workbook as `CSV UTF-8`, and unpack what is compressed");
-        }
-        let valid = &error.as_bytes()[..error.utf8_error().valid_up_to()];
-        let line = valid.iter().filter(|byte| **byte == b'\n').count() + 1;
-        failed(format!("line {line} is not UTF-8"))
-            .hint("save it as UTF-8, or convert it: `iconv -f LATIN1 -t UTF-8`")
+    let text = document::text::decode(&bytes).map_err(|error| {
+        failed(error.to_string()).hint(
+            "`iconv -f LATIN1 -t UTF-8` converts older texts; save a workbook as `CSV UTF-8`, and unpack what is compressed",
+        )
     })?;
     Ok((name, text))
 }

@@ -10,7 +10,6 @@ mod complete;
 mod dirs;
 mod failure;
 mod global_flags;
-mod input;
 mod job_file;
 mod left_behind;
 mod listener;

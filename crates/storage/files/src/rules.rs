@@ -41,7 +41,7 @@ impl Rules {
             .and_then(|file| file.take(BYTES_MAX + 1).read_to_end(&mut bytes))
             .map_err(|error| Error::io("read", name, error))?;
         let rules = match bytes.len() as u64 {
-            ..=BYTES_MAX => Rules::parse(&from_utf16(&bytes).unwrap_or(bytes), dir, dialect),
+            ..=BYTES_MAX => Rules::parse(&document::text::decode_if_text(&bytes), dir, dialect),
             _ => Err("it has more than 4 MiB".to_owned()),
         };
         rules.map(Some).map_err(|why| Error::io("use", name, std::io::Error::other(why)))
@@ -93,25 +93,6 @@ impl Rules {
     pub(crate) fn reaches_into(&self, dir: &Path) -> bool {
         self.on_the_way.matched(dir, true).is_ignore()
     }
-}
-
-/// The text in UTF-8, if it is UTF-16 with a byte order mark, as PowerShell writes it.
-fn from_utf16(bytes: &[u8]) -> Option<Vec<u8>> {
-    let (unit, rest): (fn([u8; 2]) -> u16, _) = match bytes {
-        [0xff, 0xfe, rest @ ..] => (u16::from_le_bytes, rest),
-        [0xfe, 0xff, rest @ ..] => (u16::from_be_bytes, rest),
-        _ => return None,
-    };
-    let (units, []) = rest.as_chunks() else { return None };
-
-    // Lines that a shell has appended in UTF-8 would pass for letters of other scripts.
-    let is_mixed = units.last().is_some_and(|last| last[1] == b'\n' && unit(*last) > 0xff);
-    if is_mixed {
-        return None;
-    }
-
-    let units: Vec<u16> = units.iter().copied().map(unit).collect();
-    String::from_utf16(&units).ok().map(String::into_bytes)
 }
 
 /// Lines end with LF, CRLF or CR. The usual rules for macOS have a CR between brackets.

@@ -19,7 +19,7 @@ use model::definition::{Alert, DstGap, DstOverlap, Overlap, Timing};
 
 use crate::context::Context;
 use crate::job::{Draft, NO_CATCH_UP};
-use crate::report::{Import, ImportedJob, JOBS_MAX, Place, Verdict, without_mark};
+use crate::report::{Import, ImportedJob, JOBS_MAX, Place, Verdict};
 use entry::Entry;
 use variables::Variables;
 
@@ -51,7 +51,7 @@ pub fn crontab(text: &str, is_system: bool, cron: Cron, context: &Context<'_>) -
         names: BTreeMap::new(),
         continued: None,
     };
-    if without_mark(text).trim().is_empty() {
+    if text.trim().is_empty() {
         reader.import.note(Place::FILE, "file", Verdict::Warning, "is empty");
     }
     if text.contains("\r\n") {
@@ -59,7 +59,7 @@ pub fn crontab(text: &str, is_system: bool, cron: Cron, context: &Context<'_>) -
             "its lines end in CR LF; the CR is dropped, whereas cron passes it to the command";
         reader.import.note(Place::FILE, "file", Verdict::Warning, text);
     }
-    for (number, line) in (1..).zip(without_mark(text).split_inclusive('\n')) {
+    for (number, line) in (1..).zip(text.split_inclusive('\n')) {
         reader.line(number, line);
     }
     reader.import.finish(&context.choices)
@@ -68,7 +68,7 @@ pub fn crontab(text: &str, is_system: bool, cron: Cron, context: &Context<'_>) -
 /// The same crontab with the lines of these jobs commented out, and every other byte unchanged.
 pub fn comment_out(text: &str, jobs: &[ImportedJob]) -> String {
     let jobs: BTreeMap<_, _> = jobs.iter().map(|job| (job.line, job.definition.id())).collect();
-    let lines = without_mark(text);
+    let lines = text;
     let mut result = text[..text.len() - lines.len()].to_owned();
     for (number, line) in (1..).zip(lines.split_inclusive('\n')) {
         if let Some(id) = jobs.get(&number) {

@@ -15,7 +15,7 @@ mod variables;
 use document::Node;
 
 use crate::context::Context;
-use crate::report::{BYTES_MAX, Import, JOBS_MAX, Place, Verdict, without_mark};
+use crate::report::{BYTES_MAX, Import, JOBS_MAX, Place, Verdict};
 use reader::Reader;
 use sources::Sources;
 use value::Value;
@@ -89,7 +89,7 @@ fn each_object(
     import: &mut Import,
     mut read: impl FnMut(Value<'_>, Place, &mut Import),
 ) {
-    for (lines_before, text) in documents(without_mark(text)) {
+    for (lines_before, text) in documents(text) {
         let node = match document::read(text, BYTES_MAX) {
             Ok(node) => node,
             Err(fault) => {

@@ -14,7 +14,7 @@ mod tree;
 mod variables;
 
 use crate::context::Context;
-use crate::report::{Import, Place, Verdict, without_mark};
+use crate::report::{Import, Place, Verdict};
 use reader::Reader;
 
 #[cfg(test)]
@@ -25,7 +25,6 @@ pub fn nomad(text: &str, context: &Context<'_>) -> Import {
     if let Some(refusal) = Import::unreadable(&[text]) {
         return refusal;
     }
-    let text = without_mark(text);
     let parsed = if text.trim_start().starts_with('{') {
         json::parse(text)
     } else {

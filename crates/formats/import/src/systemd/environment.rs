@@ -12,7 +12,7 @@ use super::values::{Specifiers, words};
 use crate::choices::Flag;
 use crate::context::{Content, Context};
 use crate::outcome::{Outcome, all, decision, refusal, warn};
-use crate::report::{BYTES_MAX, without_mark};
+use crate::report::BYTES_MAX;
 use crate::text::{is_variable, names_secret};
 
 /// What the files of a service set.
@@ -68,7 +68,7 @@ impl Files {
         }
         let mut ignored = 0;
         let mut secrets = BTreeSet::new();
-        for (name, value) in parse(without_mark(&text)) {
+        for (name, value) in parse(&text) {
             if !is_variable(&name) {
                 ignored += 1;
                 continue;

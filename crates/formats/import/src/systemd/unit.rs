@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::report::{Import, Place, Verdict, without_mark};
+use crate::report::{Import, Place, Verdict};
 
 /// The fields that have one value, so that a later line replaces an earlier one.
 const SINGLE: &str = "Type User Group WorkingDirectory Nice UMask Restart RestartSec RemainAfterExit \
@@ -25,7 +25,7 @@ pub(super) struct Field {
 pub(super) fn parse(text: &str, file: usize, import: &mut Import) -> Vec<Field> {
     let mut fields = Vec::new();
     let mut section = String::new();
-    let lines = (1..).zip(without_mark(text).lines());
+    let lines = (1..).zip(text.lines());
     // Comments may even stand between the parts of a continued line.
     let mut lines = lines.filter(|(_, line)| !line.trim_ascii_start().starts_with(['#', ';']));
 

@@ -211,7 +211,7 @@ fn references_of_job_files_stay_text() {
 
 #[test]
 fn only_the_lines_of_jobs_are_commented_out() {
-    let text = "\u{feff}@daily a\r\n@reboot b\n\n  @hourly c";
+    let text = "@daily a\r\n@reboot b\n\n  @hourly c";
     let import = crontab(text, false, &context());
     assert!(
         show(&import).contains("0:0 Warning file") && show(&import).contains("0:4 Warning line")
@@ -220,7 +220,7 @@ fn only_the_lines_of_jobs_are_commented_out() {
         format!("# taken over by the Windlass job {}: ", import.jobs[at].definition.id())
     });
     let rest = comment_out(text, &import.jobs);
-    assert_eq!(rest, format!("\u{feff}{a}@daily a\r\n@reboot b\n\n{c}  @hourly c"));
+    assert_eq!(rest, format!("{a}@daily a\r\n@reboot b\n\n{c}  @hourly c"));
     assert!(names(&rest).is_empty());
 }
 

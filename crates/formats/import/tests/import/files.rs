@@ -10,8 +10,7 @@ use crate::systemd::systemd;
 fn check(name: &str, files: &[&str], import: impl Fn(&[String]) -> Import) {
     let plain = import(&files.iter().map(|&text| text.to_owned()).collect::<Vec<_>>());
     insta::assert_snapshot!(name, show(&plain));
-    let windows: Vec<_> =
-        files.iter().map(|text| format!("\u{feff}{}", text.replace('\n', "\r\n"))).collect();
+    let windows: Vec<_> = files.iter().map(|text| text.replace('\n', "\r\n")).collect();
     assert_eq!(import(&windows).jobs, plain.jobs);
 }
 

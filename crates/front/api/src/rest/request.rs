@@ -155,7 +155,7 @@ async fn json_text(
     if !is_json(headers) {
         return Err(unsupported("the body must be JSON, with `content-type: application/json`"));
     }
-    without_mark(&bytes).map(Some)
+    Ok(Some(text(&bytes)?.into()))
 }
 
 /// A body that is a job file, in JSON or YAML.
@@ -169,15 +169,12 @@ pub(super) async fn job_file(
         let detail = "the body must be a job file, with `content-type: application/yaml` or `application/json`";
         return Err(unsupported(detail));
     }
-    let bytes = without_mark(&bytes)?;
-    str::from_utf8(&bytes).map(Arc::from).map_err(|_| Problem::bad_request("the body is not UTF-8"))
+    text(&bytes).map(Arc::from)
 }
 
-fn without_mark(body: &Bytes) -> Result<Bytes, Problem> {
-    let text = document::without_mark(body);
-    let text =
-        text.map_err(|other| Problem::bad_request(format!("the body cannot be read: {other}")))?;
-    Ok(body.slice_ref(text))
+fn text(body: &[u8]) -> Result<String, Problem> {
+    let text = document::text::decode(body);
+    text.map_err(|error| Problem::bad_request(format!("the body cannot be read: {error}")))
 }
 
 /// Parses on another thread, which can ask whether the client still waits.

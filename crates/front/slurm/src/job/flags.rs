@@ -70,7 +70,7 @@ pub(crate) struct JobFlags {
     #[arg(long, value_name = "LABELS")]
     pub(crate) prefer: Option<String>,
     /// Run on the nodes that FILE lists
-    #[arg(short = 'F', long, value_name = "FILE", value_parser = |path: &str| std::fs::read_to_string(path))]
+    #[arg(short = 'F', long, value_name = "FILE", value_parser = |path: &str| std::fs::File::open(path).map(document::text::Reader::new).and_then(std::io::read_to_string))]
     nodefile: Option<String>,
     /// Only sets `SLURM_NTASKS_PER_CORE`: a CPU is a core here
     #[arg(long, value_name = "N", value_parser = count())]

@@ -7,7 +7,6 @@ use node::{Join, JoinToken};
 
 use super::up;
 use crate::failure::Failure;
-use crate::input;
 
 /// The largest token file that is read.
 const FILE_BYTES_MAX: u64 = 4096;
@@ -62,7 +61,8 @@ fn token(text: &str) -> Result<JoinToken, Failure> {
     let text = match text.strip_prefix('@') {
         None => text,
         Some(path) => {
-            let file = File::open(path).and_then(|file| input::text(file.take(FILE_BYTES_MAX)));
+            let file =
+                File::open(path).map(|file| document::text::Reader::new(file.take(FILE_BYTES_MAX)));
             let file = file.and_then(|mut file| file.read_to_string(&mut read));
             file.map_err(|error| {
                 Failure::usage(format!("cannot read the join token from `{path}`: {error}"))

@@ -3,7 +3,6 @@
 use std::io::{self, ErrorKind};
 
 use super::paths::{self, File};
-use crate::input;
 
 pub(super) struct Text {
     pub(super) name: String,
@@ -18,8 +17,9 @@ impl Text {
 
     /// `None` for a usual file that is missing, or that this user may not read: it does not apply then.
     pub(super) fn of(file: &File) -> Option<Text> {
-        let content =
-            std::fs::File::open(&file.path).and_then(input::text).and_then(io::read_to_string);
+        let content = std::fs::File::open(&file.path)
+            .map(document::text::Reader::new)
+            .and_then(io::read_to_string);
         match content.as_ref().map_err(io::Error::kind) {
             Err(ErrorKind::NotFound | ErrorKind::PermissionDenied) if !file.named => None,
             _ => Some(Text { name: file.path.display().to_string(), content }),

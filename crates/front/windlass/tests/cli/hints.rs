@@ -187,16 +187,15 @@ fn lists_with_byte_order_marks_are_read() {
     assert_eq!(sorted(&lines), ["[1] <one>", "[2] <two>"], "{lines}");
     let items = run("--each-item", format!("{mark}[\"one\", 2]\r\n").as_bytes());
     assert_eq!(sorted(&items), ["[1] <one>", "[2] <2>"], "{items}");
-    for (kind, text) in [("--each-line", "one\n"), ("--each-item", "[1]")] {
+    for (kind, text) in [("--each-line", "one\n"), ("--each-item", "[\"one\"]")] {
         let utf16 =
             format!("{mark}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>();
-        let refused = run(kind, &utf16);
+        assert!(run(kind, &utf16).stdout().ends_with("<one>\n"));
+
+        let refused = run(kind, &utf16[2..]);
         assert_eq!(refused.0.status.code(), Some(125), "{refused}");
         let stderr = String::from_utf8(refused.0.stderr).unwrap();
-        assert!(
-            stderr.starts_with("error: cannot read `list`: the file is encoded in UTF-16"),
-            "{stderr}"
-        );
+        assert!(stderr.starts_with("error: cannot read `list`: line 1 is not text"), "{stderr}");
     }
     // Secrets and tokens are text files as well.
     std::fs::write(&path, format!("{mark}key\r\n")).unwrap();

@@ -2,7 +2,7 @@
 //!
 //! A stored list must keep its items, so this is not left to the code that splits lists.
 
-use document::{MARK_BYTES_MAX, without_mark};
+use document::text::Decoder;
 use model::{Hinted, ItemsKind};
 use node_services::Refused;
 
@@ -11,8 +11,8 @@ use crate::reply::refusal::invalid;
 /// A list that is being uploaded.
 pub(crate) struct ListText {
     kind: ItemsKind,
-    /// Its first bytes, until there are enough to tell the encoding.
-    head: Option<Vec<u8>>,
+    /// `None` for the kinds that may have any bytes.
+    decoder: Option<Decoder>,
     /// The last four bytes.
     window: [u8; 4],
     line: u64,
@@ -20,24 +20,27 @@ pub(crate) struct ListText {
 
 impl ListText {
     pub(crate) fn new(kind: ItemsKind) -> ListText {
-        // The other kinds may have any bytes.
-        let head = matches!(kind, ItemsKind::Lines | ItemsKind::Json).then(Vec::new);
-        ListText { kind, head, window: [0; 4], line: 1 }
+        let decoder = matches!(kind, ItemsKind::Lines | ItemsKind::Json).then(Decoder::default);
+        ListText { kind, decoder, window: [0; 4], line: 1 }
     }
 
     /// What to store for the next piece.
     pub(crate) fn piece(&mut self, piece: Vec<u8>) -> Result<Vec<u8>, Refused> {
-        let Some(head) = &mut self.head else { return self.checked(piece) };
-        head.extend(piece);
-        if head.len() < MARK_BYTES_MAX { Ok(Vec::new()) } else { self.rest() }
+        self.decoded(piece, false)
     }
 
     /// What has been held back, and has to be stored at the end.
     pub(crate) fn rest(&mut self) -> Result<Vec<u8>, Refused> {
-        let head = self.head.take().unwrap_or_default();
-        let text = without_mark(&head)
-            .map_err(|other| invalid(format!("cannot read the list: {other}")))?;
-        self.checked(text.to_vec())
+        self.decoded(Vec::new(), true)
+    }
+
+    fn decoded(&mut self, piece: Vec<u8>, is_last: bool) -> Result<Vec<u8>, Refused> {
+        let Some(decoder) = &mut self.decoder else { return Ok(piece) };
+        let text = decoder.piece(&piece, is_last).map_err(|error| {
+            let hint = "items that each end with a NUL byte may have any bytes";
+            invalid(Hinted::new(format!("cannot read the list: {error}"), hint))
+        })?;
+        self.checked(text.into_bytes())
     }
 
     fn checked(&mut self, piece: Vec<u8>) -> Result<Vec<u8>, Refused> {
@@ -76,11 +79,11 @@ mod tests {
     fn check(kind: ItemsKind, list: &[u8], expected: Result<&[u8], &str>) {
         for size in 1..=list.len() {
             let mut text = ListText::new(kind);
-            let mut pieces =
-                Vec::from_iter(list.chunks(size).map(|piece| text.piece(piece.to_vec())));
-            pieces.push(text.rest());
-            match (pieces.into_iter().collect::<Result<Vec<_>, _>>(), expected) {
-                (Ok(stored), Ok(expected)) => assert_eq!(stored.concat(), expected),
+            let pieces: Result<Vec<_>, _> =
+                list.chunks(size).map(|piece| text.piece(piece.to_vec())).collect();
+            let stored = pieces.and_then(|pieces| Ok([pieces.concat(), text.rest()?].concat()));
+            match (stored, expected) {
+                (Ok(stored), Ok(expected)) => assert_eq!(stored, expected),
                 (Err(refused), Err(words)) => {
                     assert!(refused.to_string().contains(words), "{refused}")
                 }
@@ -93,12 +96,13 @@ mod tests {
     fn a_byte_order_mark_is_no_part_of_the_first_item() {
         check(ItemsKind::Lines, b"\xef\xbb\xbfa\r\nb\r", Ok(b"a\r\nb\r"));
         check(ItemsKind::Json, b"\xef\xbb\xbf[\r1]", Ok(b"[\r1]"));
+        check(ItemsKind::Lines, b"\xff\xfea\0\n\0", Ok(b"a\n"));
         check(ItemsKind::Lines, b"a", Ok(b"a"));
     }
 
     #[test]
     fn what_would_give_other_items_than_were_meant_is_refused() {
-        check(ItemsKind::Lines, b"\xff\xfea\0\n\0", Err("UTF-16"));
+        check(ItemsKind::Lines, b"a\0\n\0", Err("line 1 is not text in UTF-8"));
         check(ItemsKind::Lines, b"a\rb\r", Err("line 1 of the list has a CR"));
         check(ItemsKind::Lines, b"a\nb\r\r\n", Err("line 2 of the list has a CR"));
         check(ItemsKind::Lines, b"a\n\xef\xbb\xbfb", Err("line 2 of the list begins with"));

@@ -147,9 +147,7 @@ fn read(path: Option<&Path>) -> Result<String, Failure> {
         if file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)? as u64 > FILE_BYTES_MAX {
             return Err(std::io::Error::other("it has more than 256 KiB"));
         }
-        let text = std::io::read_to_string(
-            document::without_mark(&bytes).map_err(std::io::Error::other)?,
-        )?;
+        let text = document::text::decode(&bytes)?;
         Some(text.trim().to_owned())
             .filter(|text| !text.is_empty())
             .ok_or_else(|| std::io::Error::other("it is empty"))

@@ -14,7 +14,6 @@ use tokio_stream::wrappers::ReceiverStream;
 
 use super::lines::WithoutBlankEnd;
 use crate::failure::Failure;
-use crate::input;
 use crate::show::progress::Progress;
 
 /// The size of a piece, and how many are buffered.
@@ -128,8 +127,10 @@ fn open(path: &Path, kind: ItemsKind, content: Option<String>) -> io::Result<Box
     let file: Box<dyn Read> =
         if is_stdin(path) { Box::new(io::stdin().lock()) } else { Box::new(File::open(path)?) };
     Ok(match kind {
-        ItemsKind::Lines => Box::new(WithoutBlankEnd::new(BufReader::new(input::text(file)?))),
-        ItemsKind::Json => Box::new(input::text(file)?),
+        ItemsKind::Lines => {
+            Box::new(WithoutBlankEnd::new(BufReader::new(document::text::Reader::new(file))))
+        }
+        ItemsKind::Json => Box::new(document::text::Reader::new(file)),
         // These may have any bytes, so there is no byte-order mark to remove.
         ItemsKind::NulSeparated | ItemsKind::File => file,
     })

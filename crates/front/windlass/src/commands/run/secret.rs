@@ -7,7 +7,6 @@ use model::{Secret, SecretRef};
 
 use crate::commands::secret;
 use crate::failure::Failure;
-use crate::input;
 
 /// A larger secret does not fit into a task's environment.
 const FILE_BYTES_MAX: u64 = 1 << 20;
@@ -63,10 +62,10 @@ fn variable(name: &str) -> Result<Secret, Failure> {
 
 fn read(name: &str, file: &str) -> Result<Secret, Failure> {
     let mut value = Vec::new();
-    let text = File::open(file).and_then(input::text);
-    let text = text.and_then(|text| text.take(FILE_BYTES_MAX).read_to_end(&mut value));
-    text.map_err(|error| {
+    let read = File::open(file).and_then(|file| file.take(FILE_BYTES_MAX).read_to_end(&mut value));
+    read.map_err(|error| {
         Failure::usage(format!("cannot read the secret `{name}` from `{file}`: {error}"))
     })?;
+    let value = document::text::decode_if_text(&value);
     Ok(Secret { name: name.to_owned(), key: 0, value: secret::value(&value).into() })
 }

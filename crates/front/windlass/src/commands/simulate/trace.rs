@@ -67,10 +67,10 @@ fn bytes(path: &Path) -> std::io::Result<Vec<u8>> {
         Box::new(std::fs::File::open(path)?)
     };
     let mut bytes = Vec::new();
-    crate::input::text(file)?.take(BYTES_MAX + 1).read_to_end(&mut bytes)?;
+    file.take(BYTES_MAX + 1).read_to_end(&mut bytes)?;
     if bytes.len() as u64 > BYTES_MAX {
         Err(std::io::Error::other("it is larger than 512 MiB; split it"))
     } else {
-        Ok(bytes)
+        Ok(document::text::decode_if_text(&bytes).into_owned())
     }
 }
