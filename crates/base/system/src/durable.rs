@@ -1,12 +1,19 @@
 //! Files that are whole or absent after a crash, and that survive a loss of power once they are written.
+//!
+//! In a directory that one process owns, the interim name is fixed, so that crashes leave no growing litter. Anywhere
+//! else, [`NewFile::beside`] chooses a name that nobody else has.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{File, OpenOptions, Permissions};
 use std::io::{self, ErrorKind, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
+
+use tempfile::{NamedTempFile, TempPath};
 
 /// The mode of a file that only its owner may read.
 pub const PRIVATE: u32 = 0o600;
+/// The mode of a file about which the umask decides.
+pub const USUAL: u32 = 0o666;
 
 /// Writes a private file, by way of `NAME.new`.
 pub fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
@@ -16,40 +23,52 @@ pub fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
 /// Writes a file, by way of another name in the same directory.
 pub fn write_by_way_of(interim: PathBuf, path: &Path, mode: u32, bytes: &[u8]) -> io::Result<()> {
     let mut new = NewFile::create(interim, mode)?;
-    new.file.write_all(bytes)?;
+    new.file().write_all(bytes)?;
     new.rename_to(path)
 }
 
-/// A file that is being written. It is removed unless it gets its final name.
-pub struct NewFile {
-    /// What to write to.
-    pub file: File,
-    interim: Option<PathBuf>,
+/// The same without waiting for the disk, for a file that is worthless or checked after a loss of power.
+pub fn write_unsynced(interim: PathBuf, path: &Path, bytes: &[u8]) -> io::Result<()> {
+    let mut new = NewFile::create(interim, USUAL)?;
+    new.file().write_all(bytes)?;
+    new.0.persist(path)?;
+    Ok(())
 }
+
+/// A file that is being written. It is removed unless it gets its final name.
+pub struct NewFile(NamedTempFile);
 
 impl NewFile {
     /// Creates the file under an interim name, in place of what a crash has left there.
     pub fn create(interim: PathBuf, mode: u32) -> io::Result<NewFile> {
         let mut options = OpenOptions::new();
         let file = options.write(true).create(true).truncate(true).mode(mode).open(&interim)?;
-        Ok(NewFile { file, interim: Some(interim) })
+        Ok(NewFile(NamedTempFile::from_parts(file, TempPath::try_from_path(interim)?)))
+    }
+
+    /// Creates a private file with a new name in the directory of `path`. That name begins with a dot, so cron and
+    /// shells overlook it.
+    pub fn beside(path: &Path) -> io::Result<NewFile> {
+        let mut builder = tempfile::Builder::new();
+        builder.prefix(".windlass-").permissions(Permissions::from_mode(PRIVATE));
+        builder.tempfile_in(directory_of(path)).map(NewFile)
+    }
+
+    /// What to write to.
+    pub fn file(&mut self) -> &mut File {
+        self.0.as_file_mut()
     }
 
     /// Gives it its final name, and waits until the disk has both the content and the name.
-    pub fn rename_to(mut self, path: &Path) -> io::Result<()> {
-        self.file.sync_all()?;
-        self.interim.iter().try_for_each(|interim| fs::rename(interim, path))?;
-        self.interim = None;
-        sync_directory(path.parent().filter(|dir| *dir != Path::new("")).unwrap_or(Path::new(".")))
+    pub fn rename_to(self, path: &Path) -> io::Result<()> {
+        self.0.as_file().sync_all()?;
+        self.0.persist(path)?;
+        sync_directory(directory_of(path))
     }
 }
 
-impl Drop for NewFile {
-    fn drop(&mut self) {
-        if let Some(interim) = &self.interim {
-            let _ = fs::remove_file(interim);
-        }
-    }
+fn directory_of(path: &Path) -> &Path {
+    path.parent().filter(|dir| *dir != Path::new("")).unwrap_or(Path::new("."))
 }
 
 /// Waits until the disk has the names in a directory. Nothing more can be done for one that may be written to but not
@@ -69,6 +88,8 @@ pub fn sync_directory(dir: &Path) -> io::Result<()> {
 mod tests {
     use std::os::unix::fs::PermissionsExt;
 
+    use std::fs;
+
     use super::*;
 
     #[test]
@@ -79,7 +100,7 @@ mod tests {
         assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, PRIVATE);
 
         let mut given_up = NewFile::create(interim.clone(), PRIVATE).unwrap();
-        given_up.file.write_all(b"half").unwrap();
+        given_up.file().write_all(b"half").unwrap();
         drop(given_up);
         assert_eq!((fs::read(&path).unwrap(), interim.exists()), (b"the first".to_vec(), false));
 

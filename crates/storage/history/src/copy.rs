@@ -81,7 +81,7 @@ impl History {
         let path = self.catalog.dir.join(INCOMPLETE);
         let changed =
             if is_incomplete { File::create(&path).map(drop) } else { fs::remove_file(&path) };
-        changed.and_then(|()| File::open(dir)?.sync_all()).map_err(failed(&path))
+        changed.and_then(|()| system::durable::sync_directory(dir)).map_err(failed(&path))
     }
 
     /// Whether it lacks what another node may still have.

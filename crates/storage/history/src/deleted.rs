@@ -62,7 +62,7 @@ impl DeletedRuns {
         if self.log.is_none() {
             let path = self.dir.join(NAME);
             self.log = Some(OpenOptions::new().append(true).create(true).open(path)?);
-            File::open(&self.dir)?.sync_all()?;
+            system::durable::sync_directory(&self.dir)?;
         }
         let log = self.log.as_mut().expect("it was opened above");
         let written = log.write_all(&record).and_then(|()| log.sync_data());
@@ -81,7 +81,12 @@ impl DeletedRuns {
         self.log = None;
         let interim = self.dir.join(INTERIM);
         let record = record(&self.runs);
-        system::durable::write_by_way_of(interim, &self.dir.join(NAME), 0o666, &record)?;
+        system::durable::write_by_way_of(
+            interim,
+            &self.dir.join(NAME),
+            system::durable::USUAL,
+            &record,
+        )?;
         self.bytes = record.len() as u64;
         Ok(())
     }

@@ -12,6 +12,8 @@ use std::path::{Path, PathBuf};
 
 use model::TickRecord;
 
+use system::durable::sync_directory;
+
 use crate::audit::Change;
 use crate::error::{failed, open_failed};
 use crate::log::{self, Record};
@@ -67,14 +69,13 @@ impl Incoming {
     pub fn finish(mut self) -> Result<(), Error> {
         self.end_file()?;
         let new = self.dir.with_extension("new");
-        let sync = |dir: &Path| File::open(dir).and_then(|dir| dir.sync_all());
         let done = LOGS
             .iter()
-            .try_for_each(|log| sync(&self.dir.join(log)))
-            .and_then(|()| sync(&self.dir))
+            .try_for_each(|log| sync_directory(&self.dir.join(log)))
+            .and_then(|()| sync_directory(&self.dir))
             .and_then(|()| remove_dir(&new))
             .and_then(|()| fs::rename(&self.dir, &new))
-            .and_then(|()| sync(new.parent().unwrap_or(&new)));
+            .and_then(|()| sync_directory(new.parent().unwrap_or(&new)));
         done.map_err(failed(&self.dir))
     }
 
@@ -97,8 +98,7 @@ pub(crate) fn adopt_incoming(dir: &Path) -> Result<(), OpenError> {
         remove_dir(dir).map_err(open_failed("remove", dir))?;
         fs::rename(&new, dir).map_err(open_failed("rename", &new))?;
         let parent = dir.parent().unwrap_or(dir);
-        let synced = File::open(parent).and_then(|parent| parent.sync_all());
-        synced.map_err(open_failed("rename", &new))?;
+        sync_directory(parent).map_err(open_failed("rename", &new))?;
     }
     Ok(())
 }

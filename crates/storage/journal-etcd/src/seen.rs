@@ -48,7 +48,12 @@ impl SeenFile {
         let dir = self.path.with_file_name("");
         let new = self.path.with_extension("new");
         fs::create_dir_all(dir)?;
-        system::durable::write_by_way_of(new, &self.path, 0o666, &format::encode(&head))?;
+        system::durable::write_by_way_of(
+            new,
+            &self.path,
+            system::durable::USUAL,
+            &format::encode(&head),
+        )?;
         *written = Some(head);
         Ok(())
     }

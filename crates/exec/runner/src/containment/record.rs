@@ -29,9 +29,7 @@ pub fn write(
     if fs::read_to_string(&path).is_ok_and(|recorded| recorded == text) {
         return Ok(());
     }
-    let new = data_dir.join("supervisor.trees.new");
-    fs::write(&new, text)?;
-    fs::rename(new, path)
+    system::durable::write_unsynced(path.with_added_extension("new"), &path, text.as_bytes())
 }
 
 /// The recorded directories; none if the machine has rebooted since.

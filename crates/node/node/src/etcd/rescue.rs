@@ -70,7 +70,7 @@ async fn save(handle: &Handle, path: &Path) -> io::Result<Index> {
     let new = path.with_extension("new");
     let mut written = in_place(|| NewFile::create(new.clone(), PRIVATE))?;
     while let Some(piece) = snapshot.next().await {
-        in_place(|| written.file.write_all(&piece))?;
+        in_place(|| written.file().write_all(&piece))?;
     }
     in_place(|| {
         let content = io::BufReader::new(File::open(&new)?);

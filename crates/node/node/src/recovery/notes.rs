@@ -98,7 +98,7 @@ pub(crate) fn check_finished(dir: &Path) -> Result<(), StartError> {
 }
 
 pub(super) fn sync(dir: &Path) -> Result<(), Error> {
-    fs::File::open(dir).and_then(|dir| dir.sync_all()).map_err(failed("sync", dir))
+    durable::sync_directory(dir).map_err(failed("sync", dir))
 }
 
 fn read<T: for<'a> Deserialize<'a>>(dir: &Path, name: &str) -> Result<Option<T>, StartError> {

@@ -142,8 +142,7 @@ impl Store {
         if !self.limits.is_durable {
             return Ok(());
         }
-        let synced = File::open(&self.path).and_then(|dir| dir.sync_all());
-        synced.map_err(|error| self.failed("write in", error))
+        system::durable::sync_directory(&self.path).map_err(|error| self.failed("write in", error))
     }
 
     pub(crate) fn path_of(&self, hash: &Hash) -> PathBuf {

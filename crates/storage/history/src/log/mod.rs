@@ -205,7 +205,7 @@ impl<T: Record> Log<T> {
         let start = if is_new { 0 } else { inner.length };
         if is_new && inner.files.is_empty() {
             fs::create_dir_all(&self.dir)?;
-            File::open(self.dir.parent().unwrap_or(&self.dir))?.sync_all()?;
+            system::durable::sync_directory(self.dir.parent().unwrap_or(&self.dir))?;
         }
 
         let path = self.path(name);
@@ -219,7 +219,7 @@ impl<T: Record> Log<T> {
         }
         let length = written?;
         if is_new {
-            File::open(&self.dir)?.sync_all()?;
+            system::durable::sync_directory(&self.dir)?;
             if inner.files.last() != Some(&name) {
                 inner.files.push(name);
             }

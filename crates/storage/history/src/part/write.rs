@@ -168,7 +168,7 @@ impl Writer {
         file.sync_all()?;
         let path = self.dir.join(format_name(flushes));
         fs::rename(&self.interim, &path)?;
-        File::open(&self.dir)?.sync_all()?;
+        system::durable::sync_directory(&self.dir)?;
 
         let bytes = self.offset + trailer.len() as u64;
         let cover = std::mem::take(&mut self.cover);

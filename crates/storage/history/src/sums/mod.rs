@@ -168,7 +168,5 @@ fn read(path: &Path) -> Option<Vec<u8>> {
 
 /// Nothing is synced, since a reader notices what a crash has damaged.
 fn write(path: &Path, content: &[u8]) -> io::Result<()> {
-    let interim = path.with_file_name("new.tmp");
-    fs::write(&interim, content)?;
-    fs::rename(interim, path)
+    system::durable::write_unsynced(path.with_file_name("new.tmp"), path, content)
 }

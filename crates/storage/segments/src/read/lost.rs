@@ -55,8 +55,7 @@ pub(super) fn save(dir: &Path, attempt: Attempt, extents: &[Extent]) -> Result<(
     bytes.extend_from_slice(&list);
     let new = path.with_extension("new");
     fs::create_dir_all(dir.join("lost"))
-        .and_then(|()| fs::write(&new, bytes))
-        .and_then(|()| fs::rename(&new, &path))
+        .and_then(|()| system::durable::write_unsynced(new, &path, &bytes))
         .map_err(|source| SaveError { path, source })
 }
 

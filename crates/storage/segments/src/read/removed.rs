@@ -69,9 +69,7 @@ impl Removed {
         let mut bytes = HEADER.to_vec();
         bytes.extend_from_slice(&crc32c::crc32c(&list).to_le_bytes());
         bytes.extend_from_slice(&list);
-        let new = dir.join(format!("{NAME}.new"));
-        fs::write(&new, bytes)?;
-        fs::rename(new, dir.join(NAME))
+        system::durable::write_unsynced(dir.join(format!("{NAME}.new")), &dir.join(NAME), &bytes)
     }
 
     pub(super) fn contains(&self, number: u32) -> bool {

@@ -1,8 +1,8 @@
 //! Reads and replaces a crontab: a file, or the user's own by the program `crontab`.
 
-use std::fs::{self, OpenOptions};
+use std::fs::{self};
 use std::io::{self, Write};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -77,17 +77,13 @@ impl Crontab {
         let Some(file) = &self.file else { return crontab("-", text).map(drop) };
         let file = fs::canonicalize(file)?;
         let before = fs::metadata(&file)?;
-        // Cron ignores files whose name begins with a dot, and never sees half a crontab.
-        let new = file.with_file_name(format!(".windlass-{}", std::process::id()));
-        let mut written = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&new)?;
-        let replaced = (|| {
-            written.write_all(text.as_bytes())?;
-            std::os::unix::fs::fchown(&written, Some(before.uid()), Some(before.gid()))?;
-            written.set_permissions(before.permissions())?;
-            written.sync_all()?;
-            fs::rename(&new, &file)
-        })();
-        replaced.inspect_err(|_| _ = fs::remove_file(&new))
+
+        // Cron never sees half a crontab.
+        let mut new = system::durable::NewFile::beside(&file)?;
+        new.file().write_all(text.as_bytes())?;
+        std::os::unix::fs::fchown(new.file(), Some(before.uid()), Some(before.gid()))?;
+        new.file().set_permissions(before.permissions())?;
+        new.rename_to(&file)
     }
 }
 

@@ -1,14 +1,13 @@
 //! `windlass cluster snapshot save`: writes a snapshot to a file and verifies it on the way.
 
-use std::fs::{File, OpenOptions};
 use std::io::{self, IsTerminal, Read, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
 use client::{Client, Target};
 use node::cluster_snapshot::{Fault, SnapshotSummary, check};
 use proto::api::{SnapshotPiece, TakeSnapshotRequest};
+use system::durable::NewFile;
 
 use super::summary::warn_of_missing_files;
 use crate::failure::{Failure, chain};
@@ -122,10 +121,8 @@ enum Destination {
     Stdout,
     /// Written under a temporary name and renamed when complete.
     File {
-        file: File,
-        new: PathBuf,
+        new: NewFile,
         path: PathBuf,
-        is_whole: bool,
     },
 }
 
@@ -139,42 +136,25 @@ impl Destination {
                 Ok(Destination::Stdout)
             };
         }
-        let name = path
-            .file_name()
-            .ok_or_else(|| Failure::usage(format!("`{}` names no file", path.display())))?;
-        let new = path.with_file_name(format!(".{}.new", name.to_string_lossy()));
-        let mut options = OpenOptions::new();
-        let options = options.write(true).create(true).truncate(true).mode(0o600);
-        let file = options.open(&new).map_err(|error| failed("create", &new, &error))?;
-        Ok(Destination::File { file, new, path: path.to_owned(), is_whole: false })
+        if path.file_name().is_none() {
+            return Err(Failure::usage(format!("`{}` names no file", path.display())));
+        }
+        let new = NewFile::beside(path).map_err(|error| failed("create", path, &error))?;
+        Ok(Destination::File { new, path: path.to_owned() })
     }
 
     fn write(&mut self, bytes: &[u8]) -> Result<(), Failure> {
         match self {
             Destination::Stdout => out::data(bytes),
-            Destination::File { file, new, .. } => {
-                file.write_all(bytes).map_err(|error| failed("write", new, &error))
+            Destination::File { new, path } => {
+                new.file().write_all(bytes).map_err(|error| failed("write", path, &error))
             }
         }
     }
 
-    fn finish(&mut self) -> Result<(), Failure> {
-        let Destination::File { file, new, path, is_whole } = self else { return Ok(()) };
-        file.sync_all().map_err(|error| failed("sync", new, &error))?;
-        std::fs::rename(&*new, &*path).map_err(|error| failed("rename", new, &error))?;
-        *is_whole = true;
-        let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty());
-        let dir = dir.unwrap_or_else(|| Path::new("."));
-        let synced = system::durable::sync_directory(dir);
-        synced.map_err(|error| failed("sync", dir, &error))
-    }
-}
-
-impl Drop for Destination {
-    fn drop(&mut self) {
-        if let Destination::File { new, is_whole: false, .. } = self {
-            let _ = std::fs::remove_file(new);
-        }
+    fn finish(self) -> Result<(), Failure> {
+        let Destination::File { new, path } = self else { return Ok(()) };
+        new.rename_to(&path).map_err(|error| failed("write", &path, &error))
     }
 }
 
