@@ -2,7 +2,7 @@
 //!
 //! The format is the JSON of a job, plus short spellings, parameters and schedules. One schema
 //! describes it, and guides the reader and the writer, so a new field of `json::Task` needs no
-//! change here.
+//! change here. What only files have is in the types of `forms`.
 //!
 //! This crate must never read a file or the environment, or write the value of a secret.
 
@@ -15,21 +15,17 @@ mod api_types;
 mod schema;
 mod spelling;
 
-mod alerts;
 mod convert;
 mod defaults;
 mod env_file;
 mod example;
 mod faults;
-mod lists;
+mod forms;
 mod locate;
-mod params;
 mod placeholders;
-mod schedules;
 mod script;
 mod shell_code;
 mod tasks;
-mod triggers;
 mod unknown_key;
 mod yaml;
 mod zone;

@@ -7,9 +7,9 @@ use std::collections::BTreeSet;
 use std::mem::take;
 
 use document::{Limits, Node, Taken};
-use model::JobDefinition;
 use model::job::Fault;
 use model::job::limits::{JOB_BYTES_MAX, PART_VALUES_MAX};
+use model::{JobDefinition, JobSpec};
 use serde_json::{Map, Value, json};
 use timetable::Zones;
 
@@ -17,10 +17,11 @@ use crate::convert::Converter;
 use crate::defaults::Defaults;
 use crate::env_file::ReadFile;
 use crate::faults::{Faults, Noted};
+use crate::forms::Registration;
 use crate::locate::{Place, find};
 use crate::options::Options;
 use crate::tasks::Tasks;
-use crate::{convert, mistakes, params, schedules, triggers};
+use crate::{convert, mistakes};
 
 const LIMITS: Limits = Limits { bytes_max: JOB_BYTES_MAX, values_max: PART_VALUES_MAX };
 
@@ -168,26 +169,15 @@ fn draft(
     mut faults: Faults<'_>,
 ) -> Draft {
     let mut unplaced = Vec::new();
-    let definition = || {
-        let params = params::read(&job.remove("params").unwrap_or_default());
-        let (schedules, alerts) = schedules::read(&mut job, &mut faults);
-        let webhook = triggers::take_webhook(&mut job);
-        let watch = triggers::take_watch(&mut job, &mut faults);
-        let has_references = !params.is_empty() || !schedules.is_empty();
-        let job = tasks.into_job(job, has_references, &mut faults, &mut unplaced)?;
-        if options.needs_name && job.name.is_empty() {
-            faults.add("name", "is missing; a job needs one to be registered");
-        }
-        Some(JobDefinition {
-            source: String::new(),
-            job: model::JobSpec { alerts, ..job },
-            params,
-            schedules,
-            webhook,
-            watch,
-        })
-    };
-    let definition = definition();
+    let rest = Registration::take(&mut job, &mut faults).into_spec(&mut faults);
+    let has_references = !rest.params.is_empty() || !rest.schedules.is_empty();
+    let job = tasks.into_job(job, has_references, &mut faults, &mut unplaced);
+    if options.needs_name && job.as_ref().is_some_and(|job| job.name.is_empty()) {
+        faults.add("name", "is missing; a job needs one to be registered");
+    }
+
+    let definition =
+        job.map(|job| JobDefinition { job: JobSpec { alerts: rest.job.alerts, ..job }, ..rest });
     Draft { definition, noted: faults.into_noted(), unplaced }
 }
 

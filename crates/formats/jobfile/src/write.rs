@@ -6,8 +6,9 @@ use model::JobDefinition;
 use serde_json::{Value, json};
 use similar::{Algorithm, TextDiff};
 
+use crate::forms::Registration;
 use crate::schema::{self, alternatives};
-use crate::{alerts, params, schedules, script, spelling, tasks, triggers, yaml};
+use crate::{script, spelling, tasks, yaml};
 
 /// A job file with short spellings and without defaults. Who submitted or owns the job is left
 /// out, and the values of secrets are `null`.
@@ -22,17 +23,10 @@ pub fn to_value(definition: &JobDefinition) -> Value {
     let lists = [&mut job.tasks, &mut job.finally].map(|tasks| write_tasks(take(tasks)));
 
     let mut job = json!(job);
-    job["params"] = params::write(&definition.params);
-    job["schedule"] = schedules::write(&definition.schedules);
-    if let Some(webhook) = &definition.webhook {
-        job["webhook"] = triggers::write_webhook(webhook);
-    }
-    if let Some(watch) = &definition.watch {
-        job["watch"] = triggers::write_watch(watch);
-    }
-    if !definition.job.alerts.is_empty() {
-        job["on"] = alerts::write(&definition.job.alerts);
-        job["on"]["runs"] = (!definition.schedules.is_empty()).then_some("all").into();
+    if let Value::Object(fields) = json!(Registration::from(definition)) {
+        for (key, value) in fields {
+            job[key] = value;
+        }
     }
 
     simplify(&mut job, schema::root());

@@ -43,7 +43,7 @@ pub(crate) static SPELLINGS: LazyLock<Vec<Spelling>> =
 const UNITS: [(&str, Form); 3] =
     [("_ms", Form::Duration), ("_bytes", Form::Size), ("_percent", Form::Percent)];
 
-/// The spellings that do not follow from a unit, and those of fields that only files have.
+/// The spellings that do not follow from a unit.
 const LISTED: &[Spelling] = &[
     spelling("Job", "locks", "locks", Form::Locks),
     spelling("Task", "script", "command", Form::Script),
@@ -69,10 +69,7 @@ const LISTED: &[Spelling] = &[
     spelling("Retries", "not_on", "not_on", Form::Conditions),
     spelling("Warn", "signal", "signal", Form::Signal),
     spelling("Checkpoint", "signal", "signal", Form::Signal),
-    spelling("Schedule", "every", "every_ms", Form::Duration),
-    spelling("Schedule", "wait_timeout", "wait_timeout_ms", Form::Duration),
     spelling("Schedule", "catch_up", "catch_up", Form::Policy("CatchUpPolicy")),
-    spelling("CatchUp", "window", "window_ms", Form::Duration),
 ];
 
 /// `grace` for `grace_ms`, and so on for each field of the API that ends with a unit.

@@ -1,0 +1,163 @@
+//! What a job file has beyond `json::Job`: parameters, schedules, alerts and triggers.
+//!
+//! As with tasks, these types are the reader, the writer and the schema. They have the long spellings, and get only
+//! values that the schema allows. A field of an amount has its short spelling by its unit.
+
+mod alerts;
+mod lists;
+mod params;
+mod schedules;
+mod triggers;
+
+use std::collections::BTreeMap;
+
+use alerts::{Alerts, Runs};
+use lists::OneOrList;
+use model::definition::limits::SCHEDULES_MAX;
+use model::definition::{Alert, AlertKind, Deadline};
+use model::{JobDefinition, JobSpec, ScheduleSpec};
+use params::{Param, ParamOrDefault};
+use schedules::{ANY_TIMING, Fields, Schedule, ScheduleOrCron};
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+use triggers::{IncomingWebhook, Watch};
+use utoipa::ToSchema;
+
+use crate::faults::Faults;
+
+/// The fields that stand beside those of `json::Job`.
+#[derive(Default, Serialize, Deserialize, ToSchema)]
+#[serde(default)]
+pub(crate) struct Registration {
+    /// The parameters of the job, by name. A plain text declares a string parameter with that default.
+    #[schema(value_type = BTreeMap<String, Param>)]
+    params: BTreeMap<String, ParamOrDefault>,
+    /// The schedules on which the job runs.
+    #[schema(value_type = Vec<Schedule>)]
+    schedule: Option<OneOrList<ScheduleOrCron>>,
+    /// The `deadline` of each schedule that has none of its own.
+    #[schema(nullable = false, examples("06:00", "2h"))]
+    deadline: Option<String>,
+    /// The receivers of alerts about the job's runs. With schedules, the alerts are about their ticks, unless
+    /// `runs: all` is set or a schedule names its own receivers.
+    #[schema(value_type = Alerts)]
+    on: Option<Alerts>,
+    /// Lets signed requests to `/hooks/NAME` start the job.
+    #[schema(value_type = IncomingWebhook)]
+    webhook: Option<IncomingWebhook>,
+    /// Runs one task regularly, and starts a run of the other tasks for each new line that it prints.
+    #[schema(value_type = Watch)]
+    watch: Option<Watch>,
+}
+
+impl Registration {
+    /// Takes its fields out of a converted job.
+    pub(crate) fn take(job: &mut Map<String, Value>, faults: &mut Faults) -> Registration {
+        let fields = serde_json::json!(Registration::default());
+        let own =
+            fields.as_object().into_iter().flatten().filter_map(|(key, _)| job.remove_entry(key));
+        Registration::deserialize(&Value::Object(own.collect())).unwrap_or_else(|why| {
+            faults.add("", &why.to_string());
+            Registration::default()
+        })
+    }
+
+    /// The definition, with a job that has only its alerts.
+    pub(crate) fn into_spec(self, faults: &mut Faults) -> JobDefinition {
+        let Registration { params, schedule, deadline, on, webhook, watch } = self;
+        let schedules = schedule.map_or(Vec::new(), OneOrList::into_items);
+        let on = on.unwrap_or_default();
+        if schedules.is_empty() && !faults.is_left_out("schedule") {
+            refuse_schedule_settings(&on, deadline.is_some(), faults);
+        }
+
+        let has_trigger = webhook.is_some() || watch.is_some();
+        let covers_all =
+            schedules.is_empty() || on.runs.map_or(has_trigger, |runs| runs == Runs::All);
+        let is_of_runs = |alert: &Alert| {
+            alert.on == AlertKind::Approval || covers_all && AlertKind::OF_RUNS.contains(&alert.on)
+        };
+        let (of_runs, of_ticks): (Vec<_>, _) =
+            on.to_spec("", &[], faults).into_iter().partition(is_of_runs);
+
+        let mut top = Fields { path: String::new(), faults };
+        let defaults = ScheduleSpec {
+            deadline: top.parse("deadline", deadline.as_ref(), Deadline::parse),
+            alerts: of_ticks,
+            ..ScheduleSpec::new(ANY_TIMING)
+        };
+        JobDefinition {
+            source: String::new(),
+            params: params.into_iter().map(|(name, param)| param.into_spec(name)).collect(),
+            schedules: schedule_specs(schedules, &defaults, &of_runs, faults),
+            webhook: webhook.map(|webhook| Box::new(webhook.into())),
+            watch: watch.map(|watch| Box::new(watch.into_spec(faults))),
+            job: JobSpec { alerts: of_runs, ..JobSpec::default() },
+        }
+    }
+}
+
+impl From<&JobDefinition> for Registration {
+    fn from(definition: &JobDefinition) -> Registration {
+        let JobDefinition { source: _, job, params, schedules, webhook, watch } = definition;
+        let mut on = Alerts::from(job.alerts.as_slice());
+        on.runs = if schedules.is_empty() { None } else { Some(Runs::All) };
+        let schedule = |(at, spec)| ScheduleOrCron::Schedule(Box::new(Schedule::of(at, spec)));
+
+        Registration {
+            params: params.iter().map(|param| (param.name.clone(), param.into())).collect(),
+            schedule: OneOrList::of(schedules.iter().enumerate().map(schedule).collect()),
+            deadline: None,
+            on: if job.alerts.is_empty() { None } else { Some(on) },
+            webhook: webhook.as_deref().map(Into::into),
+            watch: watch.as_deref().map(Into::into),
+        }
+    }
+}
+
+/// `of_runs` are the alerts about all runs of the job.
+fn schedule_specs(
+    schedules: Vec<ScheduleOrCron>,
+    defaults: &ScheduleSpec,
+    of_runs: &[Alert],
+    faults: &mut Faults,
+) -> Vec<ScheduleSpec> {
+    let mut specs = Vec::new();
+    // With one too many, the model reports the limit.
+    for (at, schedule) in schedules.into_iter().take(SCHEDULES_MAX + 1).enumerate() {
+        let schedule = Schedule::from(schedule);
+        let mut fields = Fields { path: format!("schedule[{at}]."), faults };
+        if schedule.on.runs.is_some() {
+            fields.fault("on.runs", "is for the `on` at the top of the job");
+        }
+        if let Some(alert) = of_runs.iter().find(|alert| schedule.on.count(alert.on) == Some(0)) {
+            fields.fault(
+                &format!("on.{}", alert.on),
+                "cannot be empty while the job has `runs: all`",
+            );
+        }
+
+        let defaults = ScheduleSpec { name: (at + 1).to_string(), ..defaults.clone() };
+        specs.push(schedule.into_spec(defaults, &mut fields));
+    }
+    specs
+}
+
+/// Adds a fault for each setting that needs a schedule, in a job that has none.
+fn refuse_schedule_settings(on: &Alerts, has_deadline: bool, faults: &mut Faults) {
+    let mut refuse = |key: &str| {
+        faults.add_at_key(key, "is for schedules, and the job has no `schedule`", None);
+    };
+
+    for kind in [AlertKind::Missed, AlertKind::Late, AlertKind::Recovered] {
+        if on.count(kind).is_some() {
+            refuse(&format!("on.{kind}"));
+        }
+    }
+    if has_deadline {
+        refuse("deadline");
+    }
+    if on.runs == Some(Runs::Ticks) {
+        refuse("on.runs");
+    }
+}
