@@ -17,6 +17,10 @@ The node's API address serves `windlass.v1`, and the standard services for healt
 Every call, including reflection, needs `authorization: Bearer TOKEN`.
 [A client in Python](../examples/python/windlass.py) shows calls without generated code.
 
+Many messages are also objects of [REST](rest.md) and of `--json`, and share their descriptions with them.
+Where JSON leaves a field out or has `null`, gRPC has an empty text, an empty list, 0, false or no message.
+A field that says when is in Unix time, with the unit in its name.
+
 ## Refusals
 
 A refusal is a status with one sentence, and a second line `hint: …` if you can do something about it.

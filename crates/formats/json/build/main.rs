@@ -106,5 +106,6 @@ fn with_null(description: &str) -> String {
 }
 
 fn doc(comment: &str) -> String {
-    comment.lines().map(|line| format!("///{line}\n")).collect()
+    let shared = comment.lines().filter(|line| !line.starts_with(" In gRPC,"));
+    shared.map(|line| format!("///{line}\n")).collect()
 }

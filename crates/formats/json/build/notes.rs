@@ -28,6 +28,7 @@
 //! | `schema(…)` | has these arguments of utoipa's attribute; it must come last |
 //!
 //! Comments become descriptions. If a field can be `null`, then `empty`, `0` or `unset` after a semicolon becomes that.
+//! A line that begins with `In gRPC,` is left out.
 
 const PREFIX: &str = "json: ";
 
