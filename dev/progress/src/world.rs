@@ -1,7 +1,6 @@
 //! Plays a scenario second by second.
 
 use proto::record::{self, command::Kind};
-use state_machine::Event;
 
 use crate::checks::{self, Checks};
 use crate::clients::Clients;

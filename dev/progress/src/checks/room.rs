@@ -111,7 +111,7 @@ impl Need {
     }
 
     /// Whether it is a gang or runs on each node.
-    fn is_distributed(&self) -> bool {
+    pub(super) fn is_distributed(&self) -> bool {
         self.spec().gang.is_some() || self.spec().each_node.is_some()
     }
 

@@ -149,7 +149,7 @@ impl Starts {
         let could_run = |need: &Need| {
             let may_pass = passes_by_guess(state, need, &waiting);
             let is_open =
-                |node: &&Node| may_pass || !is_kept_for_other(state, node, need, &waiting);
+                |node: &&Node| may_pass || !is_kept_for_other(cluster, node, need, &waiting);
             let nodes = cluster.ready().chain(room::future_machines(state, need)).filter(is_open);
             let has_room = lasting.is_within_limits(need) && lasting.has_room(nodes, need);
 
@@ -240,10 +240,20 @@ fn passes_by_guess(state: &State, need: &Need, waiting: &[Need]) -> bool {
 }
 
 /// Whether another task keeps this node, or the quota or the lock that `need` would use there.
-fn is_kept_for_other(state: &State, node: &Node, need: &Need, waiting: &[Need]) -> bool {
+fn is_kept_for_other(cluster: &Cluster, node: &Node, need: &Need, waiting: &[Need]) -> bool {
+    let state = cluster.state();
+    // A gang that has reserved only some of its nodes would add a new machine to them.
+    let would_reserve_it = |other: &Need| {
+        let reservation = state.sharing().reservation((other.id, other.task));
+        state.node(node.id).is_none()
+            && other.spec().priority >= need.spec().priority
+            && reservation.is_some_and(|one| (one.nodes.len() as u64) < other.spec().at_once())
+            && Held::nothing(cluster).count_on(node, other) > 0
+    };
+
     let mut others = waiting.iter().filter(|other| !need.is_of((other.id, other.task)));
     let mut reservations = state.sharing().reservations().iter();
-    others.any(|other| may_claim_limit(state, other, need))
+    others.any(|other| may_claim_limit(state, other, need) || would_reserve_it(other))
         || reservations.any(|one| one.nodes.contains(&node.id) && !need.is_of(one.task))
 }
 
@@ -258,11 +268,11 @@ fn fits_beside_reservations(
     let state = cluster.state();
     let of_parent =
         Held::by(cluster, |placed| parent.is_some_and(|one| one.attempt == placed.attempt));
-    // A gang that can borrow the CPUs of that parent does not wait for it.
+    // A gang or a task on each node that can borrow the CPUs of that parent does not wait for it.
     let fits_beside_parent = |node: &Node, other: &Need| {
         let mut lenders = other.lenders(cluster);
         lenders.retain(|lender| {
-            other.spec().gang.is_some() && parent.is_some_and(|one| one.attempt == lender.attempt)
+            other.is_distributed() && parent.is_some_and(|one| one.attempt == lender.attempt)
         });
         of_parent.with_loans(other, &lenders).count_on(node, other) > 0
     };
