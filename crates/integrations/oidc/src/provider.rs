@@ -1,6 +1,7 @@
 //! A provider: its settings, what it says about itself, and how it is called.
 
 use std::io;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -128,15 +129,19 @@ impl Provider {
             return Ok(metadata.clone());
         }
         let at = Instant::now();
-        let http = self.http.clone();
-        let call = move |request| send(http.clone(), request);
-        let found = Metadata::discover_async(self.issuer.clone(), &call).await;
-        let found =
-            Arc::new(found.map_err(|error| {
-                Error::Away(format!("cannot be discovered: {}", chain(&error)))
-            })?);
+        let found = Arc::new(self.discover().await?);
         *known = Some((at, found.clone()));
         Ok(found)
+    }
+
+    /// Boxed, so that the large parser of the answer is compiled in this crate, and not in that of each caller.
+    fn discover(&self) -> Pin<Box<dyn Future<Output = Result<Metadata, Error>> + Send + '_>> {
+        Box::pin(async move {
+            let http = self.http.clone();
+            let call = move |request| send(http.clone(), request);
+            let found = Metadata::discover_async(self.issuer.clone(), &call).await;
+            found.map_err(|error| Error::Away(format!("cannot be discovered: {}", chain(&error))))
+        })
     }
 
     /// The scopes of a login, without `openid`.
