@@ -3,11 +3,12 @@
 //! It is the source address of the route to the cluster, and is looked up again while the node runs. No packet is
 //! sent to find it, except to resolve names.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
+use system::routes::{is_assigned, source};
 use tokio::sync::watch;
 
 use crate::config::ClusterConfig;
@@ -179,25 +180,9 @@ async fn resolve(addresses: &[String]) -> Vec<IpAddr> {
     join_all(lookups).await.into_iter().flatten().collect()
 }
 
-/// The address from which this machine would send to `target`.
-fn source(target: &IpAddr) -> Option<IpAddr> {
-    let any = match target {
-        IpAddr::V4(_) => IpAddr::V4(Ipv4Addr::UNSPECIFIED),
-        IpAddr::V6(_) => IpAddr::V6(Ipv6Addr::UNSPECIFIED),
-    };
-    let socket = UdpSocket::bind((any, 0)).ok()?;
-    socket.connect((*target, 9)).ok()?;
-    Some(socket.local_addr().ok()?.ip())
-}
-
 fn interfaces() -> Vec<IpAddr> {
     let interfaces = if_addrs::get_if_addrs().unwrap_or_default();
     interfaces.iter().map(if_addrs::Interface::ip).collect()
-}
-
-/// Whether this machine has the address. Binding to it would not tell: `ip_nonlocal_bind` allows any.
-fn is_assigned(ip: IpAddr) -> bool {
-    source(&ip) == Some(ip)
 }
 
 fn is_for_others(ip: IpAddr) -> bool {

@@ -2,6 +2,7 @@
 //! unreachable node fail fast.
 
 use std::io;
+use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -28,6 +29,8 @@ use crate::{CertificateInfo, Identity, verify};
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// The pause after a failed connection attempt. It doubles each time, up to the maximum.
 const RETRIES: Backoff = Backoff::ms(50, 1_000);
+/// How often a connection looks whether this machine still has the address from which it was made.
+const ADDRESS_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The settings of connections to peers.
 pub(crate) fn endpoint() -> Endpoint {
@@ -89,6 +92,8 @@ impl Connect for Tls {
         let stream = accepted.map_err(|_| too_slow(address, CONNECT_TIMEOUT))?.map_err(describe)?;
         // Small messages must not be delayed.
         let _ = stream.set_nodelay(true);
+        let own = stream.local_addr().map_err(describe)?.ip();
+        let target = stream.peer_addr().map_err(describe)?.ip();
         let name = ServerName::try_from("peer.windlass.invalid").expect("the name is valid");
         let mut stream =
             TlsConnector::from(config).connect(name, stream).await.map_err(describe)?;
@@ -118,12 +123,25 @@ impl Connect for Tls {
                 // A jump of this machine's clock must not cut the node off, which would end its tasks.
                 let clock = credentials.clock().without_jumps();
                 Box::pin(async move {
-                    credentials.wait_until_refused(certified, clock).await.to_string()
+                    tokio::select! {
+                        why = credentials.wait_until_refused(certified, clock) => why.to_string(),
+                        () = wait_until_replaced(own, target) => {
+                            format!("this machine no longer has the address {own}")
+                        }
+                    }
                 })
             }
             _ => Box::pin(std::future::pending()),
         };
         Ok(GuardedConnection { stream, end, from: Caller(certified), _held: None })
+    }
+}
+
+/// The kernel keeps a connection whose address is gone, and sends nothing on it. Pings would show that only after the
+/// lease of this node has ended.
+async fn wait_until_replaced(own: IpAddr, target: IpAddr) {
+    while !system::routes::is_replaced(own, target) {
+        tokio::time::sleep(ADDRESS_CHECK_INTERVAL).await;
     }
 }
 

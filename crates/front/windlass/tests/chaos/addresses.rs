@@ -123,3 +123,21 @@ fn a_control_node_notices_its_new_address_while_it_runs() {
     b.host.ip("addr add 192.0.2.12/24 dev eth0");
     check_works_at(&a, &b, "192.0.2.12");
 }
+
+#[test]
+fn a_task_that_is_placed_while_the_address_of_its_node_changes_is_not_lost() {
+    let (log, network) = (TaskLog::new(), Network::new());
+    let [a, b, c, mut w] = [("a", 1), ("b", 2), ("c", 3), ("w", 4)]
+        .map(|(name, number)| machine(&network, &log, name, number));
+    w.roles = "worker";
+    a.start_first();
+    for machine in [&b, &c, &w] {
+        machine.join(&a);
+    }
+    for (machine, host) in [(&c, "192.0.2.13"), (&w, "192.0.2.14")] {
+        check_runs(&a, machine);
+        machine.host.ip("-4 addr flush dev eth0");
+        machine.host.ip(&format!("addr add {host}/24 dev eth0"));
+        check_runs(&a, machine);
+    }
+}
