@@ -120,3 +120,27 @@ fn the_end_of_the_pending_timeout_is_shown() {
     assert_eq!(reason.text, "it ends as `dead` unless a node takes it within 4m 0s");
     assert_eq!((reason.code, reason.until_ms), (ReasonCode::PendingTimeout, 301_000));
 }
+
+#[test]
+fn a_retry_that_has_outgrown_every_node_has_no_expected_end() {
+    let mut world = World::new(&[]);
+    for (node, memory_bytes) in [(0, 1 << 30), (1, 4 << 30)] {
+        world.register_with(node, Resources { cpu_milli: 1_000, memory_bytes });
+    }
+    let mut growing = TaskSpec { timeout_ms: 60_000, ..task(1_000) };
+    growing.resources.memory_bytes = 1 << 30;
+    growing.limits.memory_bytes = 1 << 30;
+    growing.limits.on_oom = Some(model::OnOom::parse("x2,max=2GiB").unwrap());
+    world.submit(growing);
+    world.place();
+    let usage = model::Usage { oom: Some(model::Oom::Limit), ..Default::default() }.into();
+    let killed = Outcome { usage, ..Outcome::from_ending(Ending::Signaled { signal: 9 }) };
+    world.report(1, Some(killed));
+
+    world.register_with(1, Resources { cpu_milli: 1_000, memory_bytes: 1 << 30 });
+    let why = world.why("1").remove(0);
+    assert_eq!((why.state, why.expected), (Queued, None));
+
+    world.submit(TaskSpec { timeout_ms: 60_000, ..with_label() });
+    assert!(world.why("2")[0].expected.is_some(), "a task that only lacks a node has a run time");
+}
