@@ -107,7 +107,10 @@ fn a_degraded_node_is_not_said_to_take_work_when_it_is_resumed() {
     node.until(&["node", "ls", "--json"], |nodes| nodes["nodes"][0]["state"] == "degraded");
     node.windlass(&["node", "drain", "alpha"]);
     let said = node.windlass(&["node", "resume", "alpha"]).stdout();
-    assert!(said.starts_with("alpha is no longer drained, but it is degraded: its health"), "{said}");
+    assert!(
+        said.starts_with("alpha is no longer drained, but it is degraded: its health"),
+        "{said}"
+    );
 }
 
 #[test]

@@ -134,9 +134,7 @@ fn invalid_snapshots_are_rejected_with_a_hint() {
         assert!(!exists(node.home().path().join("other")));
     }
     std::fs::write(&path, &whole).unwrap();
-    // A failed attempt must not change the previous snapshot.
-    std::fs::create_dir(node.home().path().join(".c.snap.new")).unwrap();
-    refused(&node.windlass(&["cluster", "snapshot", "save", "c.snap"]), &["cannot create"]);
+    refused(&node.windlass(&["cluster", "snapshot", "save", "none/c.snap"]), &["cannot create"]);
     done(node.windlass(&check));
     let here = ["cluster", "snapshot", "restore", "c.snap", "--data-dir", "data", "--replace"];
     refused(&node.windlass(&here), &["in use by the node with pid"]);
@@ -213,6 +211,8 @@ fn no_node_starts_after_an_interrupted_recovery() {
 fn an_interrupted_snapshot_keeps_the_previous_one() {
     let node = Home::new().up();
     done(node.windlass(&["cluster", "snapshot", "save", "c.snap"]));
+    let file_count = || std::fs::read_dir(node.home().path()).unwrap().count();
+    let count_before = file_count();
     let whole = std::fs::read(node.home().path().join("c.snap")).unwrap();
     let data = whole[..whole.len() / 2].to_vec();
     let snapshot = vec![SnapshotPiece { data, warning: String::new() }];
@@ -222,5 +222,5 @@ fn an_interrupted_snapshot_keeps_the_previous_one() {
     save.env("WINDLASS_NODE", server.addr.to_string()).env("WINDLASS_TOKEN", "any");
     refused(&CommandOutput(save.output().unwrap()), &["the node aborted it", "hint: "]);
     assert_eq!(std::fs::read(node.home().path().join("c.snap")).unwrap(), whole);
-    assert!(!exists(node.home().path().join(".c.snap.new")));
+    assert_eq!(file_count(), count_before);
 }

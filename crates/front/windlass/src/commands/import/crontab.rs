@@ -1,6 +1,6 @@
 //! Reads and replaces a crontab: a file, or the user's own by the program `crontab`.
 
-use std::fs::{self};
+use std::fs;
 use std::io::{self, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
