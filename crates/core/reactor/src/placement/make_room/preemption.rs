@@ -346,17 +346,9 @@ impl<'a> Preemption<'a> {
             }
         }
 
-        let chosen = victims::choose(&possible, request, request.locks(), |indices| {
-            // Preempting one member of a gang releases the quota and locks of all its members.
-            let (in_gangs, single): (Vec<&Victim>, Vec<&Victim>) = indices
-                .map(|index| &possible[*index])
-                .partition(|victim| victim.preemptible.gang_size > 1);
-            let gang_members = possible.iter().filter(|member| {
-                in_gangs.iter().any(|victim| member.preemptible.ends_with(&victim.preemptible))
-            });
-
+        let chosen = victims::choose(&possible, request, request.locks(), |ending| {
             let mut allowance = allowance.clone();
-            for victim in gang_members.chain(single) {
+            for victim in ending {
                 allowance.release(&victim.allocation);
             }
             allowance.fit_count(request) > 0
@@ -438,10 +430,9 @@ impl<'a> Preemption<'a> {
         }
 
         let candidate = candidates.get(slot);
-        let victims = victims::choose(&node.victims, request, &Counted::NONE, |indices| {
+        let victims = victims::choose(&node.victims, request, &Counted::NONE, |ending| {
             let mut taken = node.taken.clone();
-            for index in indices {
-                let allocation = &node.victims[*index].allocation;
+            for Victim { allocation, .. } in ending {
                 taken.remove(&allocation.amounts, allocation.gpus);
             }
             candidate.room_with(&taken).fit(&request.demand, 1).is_ok()

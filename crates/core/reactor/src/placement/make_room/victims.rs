@@ -30,14 +30,16 @@ pub(super) struct VictimSet {
 /// Chooses which of `victims` to preempt so that `request` can start. Only attempts with a lower
 /// priority are eligible. Returns `None` if stopping all eligible attempts would free too little.
 ///
-/// `is_enough` tells whether stopping the victims at the given indices lets `request` start.
+/// `lets_start` tells whether `request` can start once the given victims have ended.
 /// `locks` are the locks that the victims should free.
 pub(super) fn choose(
     victims: &[Victim<'_>],
     request: &Request<'_>,
     locks: &Counted,
-    is_enough: impl Fn(&mut dyn Iterator<Item = &usize>) -> bool,
+    lets_start: impl Fn(&[&Victim<'_>]) -> bool,
 ) -> Option<VictimSet> {
+    let is_enough =
+        |indices: &mut dyn Iterator<Item = &usize>| lets_start(&ending(victims, indices));
     let has_lower_priority =
         |index: &usize| victims[*index].allocation.priority < request.priority();
     let mut remaining: Vec<usize> = (0..victims.len()).filter(has_lower_priority).collect();
@@ -76,6 +78,22 @@ pub(super) fn choose(
     let attempt_count = attempts.clone().map(|attempt| attempt.gang_size).sum();
     let oldest_start_ms = attempts.map(|attempt| attempt.started_ms).min().unwrap_or(u64::MAX);
     Some(VictimSet { attempt_count, oldest_start_ms: Reverse(oldest_start_ms), indices: chosen })
+}
+
+/// The victims at these indices, and the other members of their gangs, which end with them.
+fn ending<'v, 'a>(
+    victims: &'v [Victim<'a>],
+    indices: &mut dyn Iterator<Item = &usize>,
+) -> Vec<&'v Victim<'a>> {
+    let chosen = indices.map(|index| &victims[*index]);
+    let (in_gangs, mut ending): (Vec<_>, Vec<_>) =
+        chosen.partition(|victim| victim.preemptible.gang_size > 1);
+    if !in_gangs.is_empty() {
+        ending.extend(victims.iter().filter(|member| {
+            in_gangs.iter().any(|victim| member.preemptible.ends_with(&victim.preemptible))
+        }));
+    }
+    ending
 }
 
 impl<'a> Victim<'a> {

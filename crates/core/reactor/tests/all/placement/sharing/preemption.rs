@@ -53,6 +53,19 @@ fn a_victim_is_spared_if_that_of_a_later_element_makes_room_for_both() {
 }
 
 #[test]
+fn a_victim_is_spared_if_a_gang_frees_enough_with_all_its_members_on_the_node() {
+    let mut world = World::new(&[4]);
+    world.submit("ann", victim(1));
+    let gang = world.submit("ann", children::gang(3, true, victim(1)));
+    assert_eq!(world.place().len(), 4);
+    world.pass(60);
+
+    world.submit("bob", urgent(3));
+    world.place();
+    assert_eq!(world.stopping(), [gang; 3]);
+}
+
+#[test]
 fn a_victim_for_the_quota_is_spared_if_that_for_the_node_frees_it_too() {
     let mut world = World::new(&[1, 1]);
     world.set_quota("ann", cpus(2));
