@@ -250,6 +250,14 @@ fn take_away(
                 size: 1_000,
                 ..Default::default()
             }));
+
+            // Tasks for which the lock was too small were in nobody's way, and must not get into it now.
+            let size = cluster.state().locks().size(LOCK);
+            for other in room::waiting(cluster.state()) {
+                if other.each[room::LOCKS] * other.spec().at_once() > size {
+                    take_out_of_queue(state, cluster.now_ms, other.id, need);
+                }
+            }
         }
         ReasonCode::KeptFree => {
             for run in reason
