@@ -101,3 +101,13 @@ pub(super) fn present(context: &Context<'_>, run: &Run, task: TaskPosition) -> V
     let in_line = queued.filter(|ordinal| !only_retries || run.keeps_slot(task, *ordinal));
     in_line.filter_map(with_node).take(GROUPS_MAX).collect()
 }
+
+/// The first of these elements, preferably on a node that takes work. On any other, its needs explain nothing.
+pub(super) fn first_in_line(context: &Context<'_>, elements: &[(u32, NodeId)]) -> Option<u32> {
+    let takes_work = |id: NodeId| {
+        let node = context.view.state.node(id);
+        node.is_some_and(|node| matches!(node.condition(), Condition::Ready))
+    };
+    let first = elements.iter().find(|(_, node)| takes_work(*node)).or(elements.first());
+    first.map(|(ordinal, _)| *ordinal)
+}

@@ -76,6 +76,21 @@ fn no_start_is_promised_without_a_reservation() {
 
 #[test]
 fn a_retry_on_each_node_names_the_memory_that_it_lacks_while_another_node_is_absent() {
+    check_lack_of_memory_after(Kind::DrainNode(record::DrainNode {
+        node_id: id(0),
+        ..Default::default()
+    }));
+}
+
+#[test]
+fn a_retry_on_each_node_names_the_memory_that_it_lacks_while_another_node_is_degraded() {
+    let degraded = "its data disk is full".to_owned();
+    let set = record::SetNodeCondition { node_id: id(0), epoch: 1, degraded };
+    check_lack_of_memory_after(Kind::SetNodeCondition(set));
+}
+
+/// The element of the first node waits, and that of the second needs more memory than is free there.
+fn check_lack_of_memory_after(change_of_first: Kind) {
     let mut world = World::new(&[]);
     for node in [0, 1] {
         world.register_with(node, Resources { cpu_milli: 2_000, memory_bytes: 2 << 30 });
@@ -100,7 +115,7 @@ fn a_retry_on_each_node_names_the_memory_that_it_lacks_while_another_node_is_abs
     let usage = model::Usage { oom: Some(model::Oom::Limit), ..Default::default() }.into();
     let killed = Outcome { usage, ..Outcome::from_ending(Ending::Signaled { signal: 9 }) };
     world.report(3, Some(killed));
-    world.apply(Kind::DrainNode(record::DrainNode { node_id: id(0), ..Default::default() }));
+    world.apply(change_of_first);
 
     let reasons = Vec::from_iter(world.why("3").into_iter().flat_map(|group| group.reasons));
     let lacks_memory =
