@@ -202,7 +202,8 @@ fn check_priorities(cluster: &Cluster, plan: &Plan) -> Result<(), Fault> {
         let node = NodeId::from_bytes(&place.node_id).and_then(|id| state.node(id));
         let node = node.expect("a plan names nodes that are there");
         let mut of_pick = Held::nothing(cluster);
-        of_pick.add(node.id, &run, Need::of(id, &run, pick.task, 0).each);
+        let first = pick.ordinals.first().expect("a pick has elements").first;
+        of_pick.add(node.id, &run, Need::of(id, &run, pick.task, first).each);
         for expected in plan.expected.iter().filter(|one| one.nodes.contains(&node.id)) {
             let (other, task) = expected.task;
             let is_blocked = |need: &Need| {
