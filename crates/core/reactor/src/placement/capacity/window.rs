@@ -58,7 +58,9 @@ impl BackfillWindow {
         }
 
         let latest_end_ms = start_ms.saturating_add(run_time.timeout_ms);
-        let surely_ends_in_time = latest_end_ms <= self.closes_ms;
+        // A tie does not count. The timeout of an attempt that has not reported its start counts from
+        // now, so each element of an array would tie with the last one, and move the window on.
+        let surely_ends_in_time = latest_end_ms < self.closes_ms;
         if self.is_guaranteed {
             return surely_ends_in_time && !run_time.may_have_children;
         }
@@ -108,7 +110,8 @@ impl BackfillWindow {
             return None;
         }
 
-        let missing_ms = now_ms.saturating_add(needed_ms).saturating_sub(self.closes_ms);
+        // A tie is not enough.
+        let missing_ms = now_ms.saturating_add(needed_ms + 1).saturating_sub(self.closes_ms);
         let grown_at_ms = now_ms.saturating_add(missing_ms);
         Some(if self.closes_ms > now_ms { grown_at_ms.min(self.closes_ms) } else { grown_at_ms })
     }

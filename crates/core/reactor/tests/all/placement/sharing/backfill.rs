@@ -19,12 +19,25 @@ fn only_a_task_that_ends_in_time_passes() {
     let mut world = with_wide_task(limited(3, 20));
     let expected = world.expected(2);
     assert_eq!((expected.at_ms - world.now_ms, expected.is_certain), (20 * SECOND, true));
-    for task in [task(1), limited(1, 21), limited(1, 20)] {
+    for task in [task(1), limited(1, 20), limited(1, 19)] {
         world.submit("ann", task);
     }
     assert_eq!(world.place(), [5]);
     assert_eq!([world.end(5), world.end(1), world.end(2)], [vec![], vec![2], vec![3, 4]]);
     assert_eq!(world.reserved(), None);
+}
+
+#[test]
+fn the_elements_of_an_array_do_not_pass_by_the_timeouts_of_each_other() {
+    let mut world = World::new(&[2]);
+    let elements = world.submit("ann", array(10, limited(1, 20)));
+    assert_eq!(world.place(), [elements; 2]);
+    let wide = world.submit("bob", TaskSpec { priority: 90, ..task(2) });
+    world.place();
+
+    let first = world.attempts(|run, _| run == elements)[0];
+    world.end_attempt(first, 0, None);
+    assert_eq!((world.place(), world.reserved()), (vec![], Some(wide)));
 }
 
 #[test]
@@ -63,10 +76,10 @@ fn a_running_task_without_a_timeout_is_expected_to_run_as_long_again() {
     assert_eq!((expected.at_ms - world.now_ms, expected.is_certain), (10 * SECOND, false));
     assert_eq!(
         plan.replan_at_ms,
-        Some(world.now_ms + 5 * SECOND),
+        Some(world.now_ms + 5 * SECOND + 1),
         "nothing else would wake the planner"
     );
-    world.pass(5);
+    world.pass(6);
     assert_eq!(world.place(), [3]);
 }
 
