@@ -68,6 +68,8 @@ struct QuotaUse {
     /// The GPUs in `used` that exclusive tasks hold beyond their requests. Zero in the working copy
     /// for a job that a task has submitted.
     extra_gpu_milli: u64,
+    /// Whether a part of `used` is kept for a task that is no child, while its victims exit.
+    has_promise: bool,
 }
 
 impl QuotaUse {
@@ -89,6 +91,11 @@ impl QuotaUse {
         if request.shape.is_from_task && self.extra_gpu_milli > 0 {
             copy.used.counted.sub(&Counted::of_gpus(self.extra_gpu_milli));
             copy.extra_gpu_milli = 0;
+        }
+
+        // A child would take the owner beyond the quota, and the victims would have been stopped in vain.
+        if self.has_promise {
+            return copy;
         }
 
         let lendable_milli = if request.shape.is_distributed_child() {
@@ -187,11 +194,14 @@ impl<'a> Allowances<'a> {
         self.claims.push(Claim { request, window, generation });
     }
 
-    /// Records that locks are kept for `request` while it waits for preempted attempts to end.
+    /// Records that quota and locks are kept for `request` while it waits for preempted attempts to end.
     /// `windlass why` uses this record to name the task that a lock is kept for.
     pub(crate) fn record_promise(&mut self, request: &Request<'a>) {
         if !request.locks().is_empty() {
             self.promised.push(*request);
+        }
+        if let Some(quota) = self.quota_of(&request.shape.owner) {
+            quota.has_promise |= request.shape.parent.is_none();
         }
     }
 
@@ -233,6 +243,7 @@ impl<'a> Allowances<'a> {
                 lent_milli: 0,
                 waived_milli: 0,
                 extra_gpu_milli: sharing.extra_gpu_milli(owner),
+                has_promise: false,
             })
         };
         self.quotas.entry(owner).or_insert_with(load).as_mut()

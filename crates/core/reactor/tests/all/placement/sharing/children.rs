@@ -384,6 +384,24 @@ fn a_child_that_cannot_run_on_its_parents_node_uses_the_quota_of_its_parent() {
 }
 
 #[test]
+fn a_child_does_not_go_beyond_the_quota_while_that_is_promised_to_a_task_that_preempts() {
+    let mut world = World::new(&[1, 1, 1]);
+    world.set_quota("ann", cpus(2));
+    let parent = world.submit("ann", on_nodes(&[0], with_children(task(1))));
+    let victim = world.submit("bob", on_nodes(&[1], TaskSpec { preemptible: true, ..task(1) }));
+    world.place();
+    world.pass(60);
+
+    let urgent = world.submit("ann", on_nodes(&[1], TaskSpec { priority: 80, ..task(1) }));
+    let child = world.submit_child(parent, on_nodes(&[2], task(1)));
+    assert_eq!((world.place(), world.stopping()), (vec![], vec![victim]));
+    world.stop_all();
+    let mut placed = [world.place(), world.place()].concat();
+    placed.sort_unstable();
+    assert_eq!(placed, [urgent, child]);
+}
+
+#[test]
 fn a_child_that_lacks_the_memory_of_its_parent_uses_its_quota_of_cpus_elsewhere() {
     let mut world = World::new(&[2, 2]);
     world.set_quota("ann", cpus(2));
