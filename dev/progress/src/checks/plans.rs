@@ -98,7 +98,8 @@ pub(crate) fn check_refusals(
 pub(crate) fn check_preemption(cluster: &Cluster, preempt: &Preempt) -> Result<(), Fault> {
     let state = cluster.state();
     let task = (RunId(preempt.run), preempt.task);
-    let elements = Need::all_of(state, task.0, task.1);
+    let mut elements = Need::all_of(state, task.0, task.1);
+    elements.retain(Need::has_slot);
     let victims = Vec::from_iter(preempt.victims.iter().map(|victim| Attempt::from(*victim)));
     let fault = |check: &str, victim: &Attempt| {
         Err(format!("{check}: {victim} is stopped for run {}", task.0))

@@ -15,8 +15,9 @@ const SLACK_MS: u64 = 2 * IDLE_MS + 2 * BOOT_MS;
 
 #[derive(Default)]
 pub(super) struct Pools {
-    /// Since when machines have had no work, with the number of their last assignment.
-    idle: Durations<(NodeId, u64)>,
+    /// Since when machines have had no work, with the number of their last assignment, and with their epoch: a pool
+    /// counts anew after a restart.
+    idle: Durations<(NodeId, u64, u64)>,
     /// Since when runs have waited that a new machine could start.
     unserved: Durations<Key>,
     /// The positions of the pools that are below their minimum.
@@ -33,10 +34,8 @@ fn is_machine(node: &Node) -> bool {
 
 /// Whether another task is a gang that has reserved fewer nodes than it needs, and counts on new machines.
 fn are_kept_from(state: &State, need: &Need) -> bool {
-    let members =
-        |(id, task)| state.run(id).map_or(0, |run| run.spec.tasks[task as usize].at_once());
     let mut reservations = state.sharing().reservations().iter();
-    reservations.any(|one| !need.is_of(one.task) && (one.nodes.len() as u64) < members(one.task))
+    reservations.any(|one| !need.is_of(one.task) && room::has_partial_reservation(state, one.task))
 }
 
 impl Pools {
@@ -46,7 +45,7 @@ impl Pools {
         held: &Held<'_>,
         waiting: &[Need],
     ) -> Result<(), Fault> {
-        let was_idle: Vec<(NodeId, u64)> = self.idle.keys().collect();
+        let was_idle: Vec<(NodeId, u64)> = self.idle.keys().map(|(id, seq, _)| (id, seq)).collect();
         self.check_idle_machines(cluster, &was_idle)?;
         self.check_unserved_tasks(cluster, held, waiting)?;
         self.check_minimums(cluster)?;
@@ -67,11 +66,11 @@ impl Pools {
         let now_ms = cluster.now_ms;
         let idle = cluster.ready().filter(|node| is_machine(node) && node.assigned.is_empty());
         let idle = idle.filter(|node| is_above_minimum(cluster, node));
-        let idle =
-            self.idle.update(idle.map(|node| (node.id, node.last_seq)), now_ms, IDLE_MS + SLACK_MS);
+        let idle = idle.map(|node| (node.id, node.last_seq, node.epoch));
+        let idle = self.idle.update(idle, now_ms, IDLE_MS + SLACK_MS);
         // Leaders may follow each other so quickly that none sees a machine idle for long.
         let has_seen = now_ms - cluster.led_since_ms > IDLE_MS + BOOT_MS;
-        if has_seen && let Some((node, _)) = idle {
+        if has_seen && let Some((node, ..)) = idle {
             return Err(format!("idle machine: {}", cluster.view.node_name(node)));
         }
 

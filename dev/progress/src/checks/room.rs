@@ -110,6 +110,13 @@ impl Need {
         cluster.placed().into_iter().find(|placed| placed.attempt.element == element)
     }
 
+    /// Whether the retries of a task on each node leave it one of the slots of the parallel limit.
+    pub(super) fn has_slot(&self) -> bool {
+        self.spec().each_node.is_none()
+            || self.run.free_slots(self.task) > 0
+            || self.run.keeps_slot(self.task, self.ordinal)
+    }
+
     /// Whether it is a gang or runs on each node.
     pub(super) fn is_distributed(&self) -> bool {
         self.spec().gang.is_some() || self.spec().each_node.is_some()
@@ -170,13 +177,9 @@ pub(super) fn waiting(state: &State) -> Vec<Need> {
                 continue;
             }
             let count = if spec.each_node.is_some() { usize::MAX } else { 1 };
-            let has_slot = |ordinal: &u32| {
-                spec.each_node.is_none()
-                    || run.free_slots(task) > 0
-                    || run.keeps_slot(task, *ordinal)
-            };
-            let queued = run.tasks[task as usize].queued.iter().filter(has_slot).take(count);
-            waiting.extend(queued.map(|ordinal| Need::of(id, &run, task, ordinal)));
+            let queued = run.tasks[task as usize].queued.iter();
+            let needs = queued.map(|ordinal| Need::of(id, &run, task, ordinal));
+            waiting.extend(needs.filter(Need::has_slot).take(count));
         }
     }
     waiting
@@ -379,6 +382,14 @@ impl<'a> Held<'a> {
         let by_lock = state.locks().size(LOCK).saturating_sub(locked).checked_div(need.each[LOCKS]);
         by_quota.chain(by_tasks).chain(by_lock).min().unwrap_or(u64::MAX)
     }
+}
+
+/// Whether a gang has reserved fewer nodes than it needs, not counting those that have left since.
+pub(super) fn has_partial_reservation(state: &State, (id, task): (RunId, u32)) -> bool {
+    let Some(reservation) = state.sharing().reservation((id, task)) else { return false };
+    let members = state.run(id).map_or(0, |run| run.spec.tasks[task as usize].at_once());
+    let present = reservation.nodes.iter().filter(|node| state.node(**node).is_some());
+    members > 1 && (present.count() as u64) < members
 }
 
 /// The machines that the pools could still start for an element.

@@ -244,10 +244,9 @@ fn is_kept_for_other(cluster: &Cluster, node: &Node, need: &Need, waiting: &[Nee
     let state = cluster.state();
     // A gang that has reserved only some of its nodes would add a new machine to them.
     let would_reserve_it = |other: &Need| {
-        let reservation = state.sharing().reservation((other.id, other.task));
         state.node(node.id).is_none()
             && other.spec().priority >= need.spec().priority
-            && reservation.is_some_and(|one| (one.nodes.len() as u64) < other.spec().at_once())
+            && room::has_partial_reservation(state, (other.id, other.task))
             && Held::nothing(cluster).count_on(node, other) > 0
     };
 

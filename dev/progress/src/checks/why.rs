@@ -155,6 +155,12 @@ pub(super) fn check(cluster: &mut Cluster, need: &Need) -> Result<(), Fault> {
     if LACK_OF_ROOM.into_iter().any(has) {
         keep_stranded_quota(cluster, &mut state, need);
     }
+    // Tasks for which a quota or the lock is too small are in nobody's way, and must not get into it when that grows.
+    for other in room::waiting(cluster.state()) {
+        if !Held::nothing(cluster).is_within_limits(&other) {
+            take_out_of_queue(&mut state, cluster.now_ms, other.id, need);
+        }
+    }
     for reason in &reasons {
         take_away(cluster, &mut state, &mut input, need, reason);
     }
@@ -250,14 +256,6 @@ fn take_away(
                 size: 1_000,
                 ..Default::default()
             }));
-
-            // Tasks for which the lock was too small were in nobody's way, and must not get into it now.
-            let size = cluster.state().locks().size(LOCK);
-            for other in room::waiting(cluster.state()) {
-                if other.each[room::LOCKS] * other.spec().at_once() > size {
-                    take_out_of_queue(state, cluster.now_ms, other.id, need);
-                }
-            }
         }
         ReasonCode::KeptFree => {
             for run in reason
