@@ -46,7 +46,7 @@ pub struct Client {
 /// Why a request has no response.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// Nothing was sent, since the URL is not an absolute one with `http` or `https`.
+    /// Nothing was sent, since the URL is not an absolute one with `http` or `https`, or has an invalid port.
     #[error("the URL is not valid")]
     InvalidUrl,
     /// Nothing was sent, since the host has an address that is forbidden.
@@ -97,8 +97,10 @@ impl Client {
     fn exchange(&self, request: Request<Vec<u8>>) -> Exchange<'_> {
         Box::pin(async move {
             let url = request.uri();
-            let host = match (url.scheme_str(), url.host()) {
-                (Some("http" | "https"), Some(host)) => host_port::host(host).to_owned(),
+            // `Uri` takes a port such as 99999 for none, and the request would go to the default port.
+            let address = url.authority().and_then(|all| all.as_str().rsplit('@').next());
+            let host = match (url.scheme_str(), address.and_then(host_port::parse)) {
+                (Some("http" | "https"), Some((host, _))) => host.to_owned(),
                 _ => return Err(Error::InvalidUrl),
             };
 

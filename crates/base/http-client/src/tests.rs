@@ -80,6 +80,12 @@ async fn nothing_connects_to_a_forbidden_address_or_for_another_scheme() {
     let refused = post(strict, format!("http://{address}")).await.unwrap_err();
     assert_eq!(refused.to_string(), "`127.0.0.1` is not allowed");
     assert!(matches!(post(client(), format!("ftp://{address}")).await, Err(Error::InvalidUrl)));
+
+    for port in ["99999", "8o80"] {
+        let nowhere = Client { forbids: |_| Some("not to be called"), proxy: None, ..client() };
+        let posted = post(nowhere, format!("http://127.0.0.1:{port}/")).await;
+        assert!(matches!(posted, Err(Error::InvalidUrl)), "{posted:?}");
+    }
     assert!(listener.accept().is_err());
 }
 

@@ -70,7 +70,7 @@ impl Faults {
         match &webhook.url {
             TextOrSecret::Text(url) => {
                 let problem = format!(
-                    "`{}` is not an `http://` or `https://` URL without a user",
+                    "`{}` is not an `http://` or `https://` URL in ASCII, with a valid port and without a user",
                     abridged(url)
                 );
                 self.check(is_url(url), field, &problem);
@@ -117,7 +117,8 @@ pub fn is_url(url: &str) -> bool {
     let rest = url.strip_prefix("https://").or_else(|| url.strip_prefix("http://"));
     let host = rest.and_then(|rest| rest.split(['/', '?', '#']).next()).unwrap_or_default();
     let is_printable = url.bytes().all(|byte| byte.is_ascii_graphic());
-    is_printable && url.len() <= TEXT_BYTES_MAX && !host.is_empty() && !host.contains('@')
+    let is_host = !host.is_empty() && !host.contains('@') && host_port::parse(host).is_some();
+    is_printable && url.len() <= TEXT_BYTES_MAX && is_host
 }
 
 /// Whether this is one address. It cannot have `%`, `!` or quotes, with which some servers pass a
@@ -175,5 +176,17 @@ mod tests {
             !is_valid("Host", "a") && !is_valid("Content-Length", "1") && !is_valid("a b", "c")
         );
         assert!(!is_valid("Title", "a\r\nHost: b"));
+    }
+
+    #[test]
+    fn the_port_of_a_url_is_a_number_of_sixteen_bits() {
+        assert!(
+            ["http://a", "http://a:65535/b:c", "https://[::1]", "http://[::1]:80"]
+                .into_iter()
+                .all(is_url)
+        );
+        assert!(
+            !["http://a:65536", "http://a:8o80/", "http://[::1]:99999"].into_iter().any(is_url)
+        );
     }
 }
