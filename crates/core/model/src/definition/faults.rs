@@ -301,11 +301,19 @@ impl Faults {
                 let has_default = param.is_some_and(|param| param.default.is_some());
                 has_default && schedule.params.iter().all(|(given, _)| Some(&**given) != name)
             };
+            let missing = |field: &str| {
+                let name = field.strip_prefix("params.")?;
+                let is_given = schedule.params.iter().any(|(given, _)| given == name);
+                (!is_given && !uses_default(field)).then(|| name.to_owned())
+            };
 
             for Fault { field, problem } in faults.iter().filter(|fault| !of_sample.contains(fault))
             {
                 if !field.starts_with("params") {
                     self.add(&format!("schedule[{at}].params"), &format!("{field}: {problem}"));
+                } else if let Some(name) = missing(field) {
+                    let problem = format!("gives no value to `{name}`, which has no default");
+                    self.add(&format!("schedule[{at}].{field}"), &problem);
                 } else if !uses_default(field) {
                     self.add(&format!("schedule[{at}].{field}"), problem);
                 }
