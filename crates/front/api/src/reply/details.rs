@@ -1,7 +1,7 @@
 //! Machine-readable details of a gRPC status: the standard ones of `google.rpc`.
 //!
-//! They are sent in a header, and clients accept 16 KiB of headers. Details that do not fit are
-//! left out, never the refusal itself.
+//! They are sent in a header, and gRPC's own clients begin to refuse headers at 8 KiB. Details that
+//! do not fit are left out, never the refusal itself.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt};
 
 /// Bytes of headers that a status may take.
-const HEADERS_MAX: usize = 14_000;
+const HEADERS_MAX: usize = 7_600;
 /// Bytes of a detail in addition to its texts.
 const DETAIL_BYTES: usize = 100;
 
@@ -113,10 +113,10 @@ mod tests {
             let details = status.details().len().div_ceil(3) * 4;
             let odd = |byte: u8| if byte.is_ascii_alphanumeric() { 1 } else { 3 };
             let message: usize = status.message().bytes().map(odd).sum();
-            assert!(details + message < 16_000, "{count}: {details} + {message}");
+            assert!(details + message < 7_800, "{count}: {details} + {message}");
         }
         let long = refusal::status(&Refused::not_found(model::Missing::Run, "ä".repeat(9_000)));
-        assert!(long.details().len() * 4 / 3 + long.message().len() * 3 < 16_000);
+        assert!(long.details().len() * 4 / 3 + long.message().len() * 3 < 7_800);
     }
 
     #[test]

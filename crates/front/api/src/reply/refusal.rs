@@ -9,10 +9,10 @@ use tonic::{Code, Status};
 use crate::reply::details;
 
 /// Bytes of a message that quotes the caller; the rest is cut off. It is sent in a header, escaped
-/// to up to three times its length, and clients accept 16 KiB of headers.
-const MESSAGE_BYTES_MAX: usize = 4_000;
+/// to up to three times its length, and gRPC's own clients begin to refuse headers at 8 KiB.
+const MESSAGE_BYTES_MAX: usize = 2_000;
 /// The same limit after escaping: the message is sent again in the details.
-const ESCAPED_BYTES_MAX: usize = 7_000;
+const ESCAPED_BYTES_MAX: usize = 4_000;
 
 /// The status of a refusal in both protocols.
 pub(crate) struct Kind {
@@ -162,7 +162,7 @@ pub(crate) fn invalid(problem: impl std::fmt::Display) -> Refused {
 pub(crate) fn truncated(mut message: String) -> String {
     let mut escaped = 0;
     let end = message.bytes().position(|byte| {
-        escaped += if byte.is_ascii_alphanumeric() || byte == b' ' { 1 } else { 3 };
+        escaped += if byte.is_ascii_alphanumeric() { 1 } else { 3 };
         escaped > ESCAPED_BYTES_MAX
     });
     let end = end.unwrap_or(message.len()).min(MESSAGE_BYTES_MAX);
