@@ -141,6 +141,24 @@ fn invalid_snapshots_are_rejected_with_a_hint() {
 }
 
 #[test]
+fn a_snapshot_goes_where_a_link_leads_and_replaces_nothing_but_a_file() {
+    let node = Home::new().up();
+    let at = |name: &str| node.home().path().join(name);
+    let save = |name| node.windlass(&["cluster", "snapshot", "save", name]);
+    std::os::unix::fs::symlink("backup", at("link")).unwrap();
+    refused(&save("link"), &["cannot follow the link `link`"]);
+
+    std::fs::write(at("backup"), "old").unwrap();
+    done(save("link"));
+    assert!(at("link").is_symlink());
+    done(node.windlass(&["cluster", "snapshot", "check", "backup"]));
+
+    assert!(std::process::Command::new("mkfifo").arg(at("pipe")).status().unwrap().success());
+    let said = save("pipe").to_string();
+    assert!(said.contains("`pipe` is not a regular file") && !at("pipe").is_file(), "{said}");
+}
+
+#[test]
 fn only_admins_can_take_snapshots() {
     let node = Home::new().up();
     let saved = node.windlass(&["cluster", "snapshot", "save", "-"]);

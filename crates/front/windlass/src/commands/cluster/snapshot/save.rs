@@ -139,8 +139,9 @@ impl Destination {
         if path.file_name().is_none() {
             return Err(Failure::usage(format!("`{}` names no file", path.display())));
         }
-        let new = NewFile::beside(path).map_err(|error| failed("create", path, &error))?;
-        Ok(Destination::File { new, path: path.to_owned() })
+        let path = file_to_replace(path)?;
+        let new = NewFile::beside(&path).map_err(|error| failed("create", &path, &error))?;
+        Ok(Destination::File { new, path })
     }
 
     fn write(&mut self, bytes: &[u8]) -> Result<(), Failure> {
@@ -156,6 +157,19 @@ impl Destination {
         let Destination::File { new, path } = self else { return Ok(()) };
         new.rename_to(&path).map_err(|error| failed("write", &path, &error))
     }
+}
+
+/// The file behind any links. A rename would put the snapshot in the place of a link, a pipe or a device.
+fn file_to_replace(path: &Path) -> Result<PathBuf, Failure> {
+    if path.symlink_metadata().is_err() {
+        return Ok(path.to_owned());
+    }
+    let metadata = path.metadata().map_err(|error| failed("follow the link", path, &error))?;
+    if !metadata.is_file() {
+        return Err(Failure::usage(format!("`{}` is not a regular file", path.display()))
+            .hint("name a file, or redirect: `windlass cluster snapshot save - > …`"));
+    }
+    path.canonicalize().map_err(|error| failed("follow the link", path, &error))
 }
 
 fn failed(what: &str, path: &Path, error: &io::Error) -> Failure {
