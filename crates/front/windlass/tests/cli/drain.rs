@@ -105,6 +105,9 @@ fn a_drain_continues_without_its_client_and_lists_remaining_tasks() {
 fn a_degraded_node_is_not_said_to_take_work_when_it_is_resumed() {
     let node = Home::new().up_with(&["--health-command", "false"]);
     node.until(&["node", "ls", "--json"], |nodes| nodes["nodes"][0]["state"] == "degraded");
+    let said = node.windlass(&["node", "resume", "alpha"]).stdout();
+    assert!(said.starts_with("alpha was not drained, but it is degraded: its health"), "{said}");
+
     node.windlass(&["node", "drain", "alpha"]);
     let said = node.windlass(&["node", "resume", "alpha"]).stdout();
     assert!(

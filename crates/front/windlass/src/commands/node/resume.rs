@@ -43,7 +43,9 @@ pub(super) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
 
     let node = answer.node.unwrap_or_default();
     let name = printable(&node.name);
-    let message = if !answer.was_drained {
+    let message = if !answer.was_drained && node.state == model::NodeState::Degraded {
+        format!("{name} was not drained, but it is degraded: {}", printable(&node.reason))
+    } else if !answer.was_drained {
         format!("{name} was not drained")
     } else if node.state == model::NodeState::Disconnected {
         format!("{name} is no longer drained, but it is not connected; start it again")
