@@ -62,8 +62,8 @@ fn instant(
     precision: Precision,
 ) -> (String, String) {
     let format = match precision {
-        Precision::OfUnit => format!("at_{unit}"),
-        Precision::Second => "at_second".to_owned(),
+        Precision::OfUnit => format!("crate::format::at_{unit}"),
+        Precision::Second => "crate::format::at_second".to_owned(),
     };
     let value = if field.proto3_optional() {
         format!("{source}.and_then({format})")
@@ -112,9 +112,9 @@ fn scalar(
     } else if field.proto3_optional() {
         (format!("Option<{name}>"), copy)
     } else if can_be_null && is_text {
-        (format!("Option<{name}>"), format!("text(&{source})"))
+        (format!("Option<{name}>"), format!("crate::format::text(&{source})"))
     } else if can_be_null {
-        (format!("Option<{name}>"), format!("number({source})"))
+        (format!("Option<{name}>"), format!("crate::format::number({source})"))
     } else {
         (name.to_owned(), copy)
     })

@@ -1,8 +1,9 @@
-//! Generates a JSON type and its conversion for each message with a note, for `src/generated.rs`.
+//! Generates a JSON type and its conversion for each message with a note. Modules in `src` include them.
 
 mod field;
 mod notes;
 
+use std::collections::BTreeMap;
 use std::error::Error;
 use std::fmt::Write as _;
 use std::path::PathBuf;
@@ -42,11 +43,16 @@ fn main() -> Result<(), Box<dyn Error>> {
         }
     }
 
-    let mut code = String::new();
-    for noted in all.iter().filter(|noted| !noted.note.is_by_hand) {
-        code += &json_type(noted, &names)?;
+    let mut modules: BTreeMap<&str, String> = BTreeMap::new();
+    for noted in &all {
+        if let Some(module) = &noted.note.module {
+            *modules.entry(module).or_default() += &json_type(noted, &names)?;
+        }
     }
-    std::fs::write(PathBuf::from(std::env::var("OUT_DIR")?).join("generated.rs"), code)?;
+    let out = PathBuf::from(std::env::var("OUT_DIR")?);
+    for (module, code) in modules {
+        std::fs::write(out.join(format!("{module}.rs")), code)?;
+    }
     Ok(())
 }
 
@@ -80,8 +86,10 @@ fn json_type(noted: &Noted<'_>, names: &Names) -> Result<String, Box<dyn Error>>
     let module = if file.package() == "windlass.v1" { "api" } else { "job" };
     let source = format!("proto::{module}::{}", message.name());
     let doc = doc(comments(file, &[MESSAGES, *position]).leading_comments());
+    // Some fields have no description in the schemas, and a comment would become one.
     Ok(format!(
-        "{doc}#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]\n\
+        "{doc}#[derive(Clone, Debug, PartialEq, serde::Serialize, utoipa::ToSchema)]\n\
+         #[allow(missing_docs)]\n\
          pub struct {name} {{\n{fields}}}\n\n\
          impl From<&{source}> for {name} {{\n\
          fn from(message: &{source}) -> {name} {{\n{name} {{\n{values}}}\n}}\n}}\n\n"

@@ -3,7 +3,7 @@
 //! A note is a comment at the end of a line. It is no option of protobuf, because every client would have to
 //! compile the file that declares the option.
 //!
-//! ```proto
+//! ```text
 //! message AlertStatus {  // json: Alert
 //!   // The name of its job; empty for a test.
 //!   string job = 2;  // json: or null
@@ -13,7 +13,8 @@
 //! ```
 //!
 //! A message names its type. With `Alert, by hand` the type is written in `src`, as is that of a message without a
-//! note, which has the name of the message. A field without a note is copied.
+//! note, which has the name of the message. With `Nodes, in node` it is generated for the module `node`, because it
+//! contains a type of that module. A field without a note is copied.
 //!
 //! | note | in JSON, the field |
 //! | --- | --- |
@@ -35,7 +36,8 @@ const PREFIX: &str = "json: ";
 /// What the note of a message says.
 pub(crate) struct MessageNote {
     pub(crate) name: String,
-    pub(crate) is_by_hand: bool,
+    /// The module that includes the generated type; `None` if it is written by hand.
+    pub(crate) module: Option<String>,
 }
 
 /// What the note of a field says.
@@ -62,11 +64,12 @@ pub(crate) enum Precision {
 impl MessageNote {
     pub(crate) fn parse(comment: &str) -> Option<MessageNote> {
         let note = comment.trim().strip_prefix(PREFIX)?;
-        let by_hand = note.strip_suffix(", by hand");
-        Some(MessageNote {
-            name: by_hand.unwrap_or(note).to_owned(),
-            is_by_hand: by_hand.is_some(),
-        })
+        let (name, module) = match note.split_once(", ") {
+            None => (note, Some("generated")),
+            Some((name, "by hand")) => (name, None),
+            Some((name, place)) => (name, Some(place.strip_prefix("in ")?)),
+        };
+        Some(MessageNote { name: name.to_owned(), module: module.map(str::to_owned) })
     }
 }
 

@@ -6,8 +6,10 @@ use utoipa::ToSchema;
 
 use crate::files::Tree;
 use crate::format::text;
-use crate::generated::{Attempt, Because};
+use crate::generated::Because;
 use crate::limits::Usage;
+
+include!(concat!(env!("OUT_DIR"), "/element.rs"));
 
 /// An element: the unit of execution, which is either a whole task or one index of an array.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]

@@ -8,6 +8,8 @@ use crate::format::text;
 use crate::generated::ArtifactFile;
 use crate::shape::sha256;
 
+include!(concat!(env!("OUT_DIR"), "/files.rs"));
+
 /// A file or a directory that is uploaded with a job.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]

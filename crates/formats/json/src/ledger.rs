@@ -8,9 +8,10 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::format::{at_ms, at_second, text};
-use crate::generated::Because;
-use crate::generated::{Schedules, UndeliveredAlert};
+use crate::generated::{Because, UndeliveredAlert};
 use crate::tick_state::TickSummary;
+
+include!(concat!(env!("OUT_DIR"), "/ledger.rs"));
 
 impl Schedules {
     /// A page; `next` is empty for the last one.

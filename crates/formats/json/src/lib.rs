@@ -79,10 +79,10 @@ pub use checkpoint::{Checkpoint, Move};
 pub use cluster::ClusterSnapshot;
 pub use container::{Container, Pull};
 pub use dependencies::{After, Approval, NamedApproval, NotBefore, Rule};
-pub use element::{Element, Outcome};
+pub use element::{Attempt, Element, ElementList, Outcome};
 pub use etcd::EtcdEndpoint;
 pub use event::Event;
-pub use files::{ElementArtifacts, Tree, Upload};
+pub use files::{Artifacts, ElementArtifacts, Tree, Upload};
 pub use forwarded::Forwarded;
 pub use generated::*;
 pub use graph::{Approve, Graph, GraphOfRun, GraphTask};
@@ -91,7 +91,8 @@ pub use hold::{Hold, Release, SetPriority, SetTimeout};
 pub use import::{Import, ImportNote, ImportedJob};
 pub use job::{Job, Keep, Retention};
 pub use ledger::{
-    Backfill, Backfilled, DownstreamBackfill, RequestedTick, RunSchedule, Schedule, TickRecord,
+    Backfill, Backfilled, DownstreamBackfill, Ledger, RequestedTick, RunSchedule, Schedule,
+    Schedules, TickRecord,
 };
 pub use limits::{Enforce, Enforcement, EngineEnforcement, IoRates, Limits, OnOom, Usage};
 pub use lock::SetLock;
@@ -99,7 +100,7 @@ pub use login::{
     BeginLogin, CreateTicket, FinishLogin, FinishedLogin, Link, Login, SignOn, Ticket,
 };
 pub use members::{ConfirmOff, CreateJoinToken, ResetTime, SetOutlast};
-pub use node::{AddNode, Drain, Node, NodeDetail, Remove, Resume};
+pub use node::{AddNode, Drain, Node, NodeDetail, Nodes, Remove, Removed, Resume, Resumed};
 pub use node_selection::NodeSelection;
 pub use output::{Encoding, Line, Output, Stream};
 pub use over_time::{
@@ -110,16 +111,18 @@ pub use page::{
     Waited,
 };
 pub use placement::{By, Placement, Policy, WhenFull};
-pub use pool::{AddPool, Pool, PoolSettings, ProviderEc2, ProviderProgram, RemovePool};
+pub use pool::{AddPool, Pool, PoolSettings, Pools, ProviderEc2, ProviderProgram, RemovePool};
 pub use process::{Process, Slurm, SoftAndHard, Ulimit};
 pub use read::{Parsed, name, read};
 pub use read_job::read_job;
 pub use receiver::{Receiver, RunAlerts, parse_receiver};
-pub use registered::{AppliedJob, AppliedJobs, ChangeRequest, JobDetail, JobVersion, StartJob};
+pub use registered::{
+    AppliedJob, AppliedJobs, ChangeRequest, JobDetail, JobVersion, RegisteredJob, RegisteredJobs,
+    StartJob,
+};
 pub use results::{ResultRow, Results};
 pub use retries::{Backoff, Conditions, FailureClass, Retries};
-pub use run::counts;
-pub use run::{EndedOf, Ends, Parent, Run, RunPage, RunStatus};
+pub use run::{Ended, EndedOf, Ends, Parent, Run, RunPage, RunStatus, counts};
 pub use schedule::{ClockChange, SchedulePreview, Tick};
 pub use schema::{CommandSchema, schemas};
 pub use secret::SetSecret;
@@ -137,4 +140,4 @@ pub use tick_state::{AwaitedTick, MarkTicks, TickStates, TickSummary};
 pub use token::{CreateToken, Revoke, RotateToken, Tokens};
 pub use tree::ParseError;
 pub use value::ParamValue;
-pub use why::Why;
+pub use why::{Why, Whys};

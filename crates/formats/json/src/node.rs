@@ -9,13 +9,11 @@ use utoipa::ToSchema;
 use crate::ecs::Ecs;
 use crate::element::Element;
 use crate::format::text;
-use crate::generated::Draining;
-use crate::generated::Forwarding;
-use crate::generated::Heard;
-use crate::generated::Load;
-use crate::generated::Reservation;
+use crate::generated::{Draining, Forwarding, Heard, Load, Reservation};
 use crate::limits::Enforcement;
 use crate::shape::Resources;
+
+include!(concat!(env!("OUT_DIR"), "/node.rs"));
 
 /// A node. A node without a worker runs no tasks, and its epoch is 0.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]

@@ -7,7 +7,7 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use crate::format::at_us;
-use crate::generated::Ended;
+use crate::run::Ended;
 
 /// A line that reports on a run: first `submitted`, then any number of `output`, and finally
 /// `ended`.

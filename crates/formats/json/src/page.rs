@@ -7,11 +7,9 @@ use proto::api;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::generated::Because;
-use crate::generated::Child;
-use crate::generated::Ended;
-use crate::generated::Source;
+use crate::generated::{Because, Child, Source};
 use crate::job::Job;
+use crate::run::Ended;
 use crate::run::Parent;
 use crate::run::Run;
 use crate::shape::ItemsKind;

@@ -10,6 +10,8 @@ use utoipa::ToSchema;
 use crate::format::{at_ms, text};
 use crate::generated::PoolMachine;
 
+include!(concat!(env!("OUT_DIR"), "/pool.rs"));
+
 /// Machines that are started when work waits for them, and ended when they are idle.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
 pub struct Pool {

@@ -9,8 +9,10 @@ use serde_json::Value;
 use utoipa::ToSchema;
 
 use crate::format::{at_ms, at_second, text};
-use crate::generated::{PausedSchedule, RegisteredJob, TaskNodes};
+use crate::generated::{PausedSchedule, TaskNodes, UndeliveredAlert};
 use crate::value::ParamValue;
+
+include!(concat!(env!("OUT_DIR"), "/registered.rs"));
 
 /// A version of a registered job.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]

@@ -9,10 +9,10 @@ use utoipa::ToSchema;
 
 use crate::element::Element;
 use crate::format::{at_ms, at_us, text};
-use crate::generated::Because;
-use crate::generated::Source;
-use crate::generated::{Child, Ended, FailureSite};
+use crate::generated::{Because, Child, FailureSite, Source};
 use crate::job::Job;
+
+include!(concat!(env!("OUT_DIR"), "/run.rs"));
 
 /// A summary of a run.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]

@@ -6,8 +6,7 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use crate::Run;
-use crate::generated::Reservation;
-use crate::generated::TaskNodes;
+use crate::generated::{Reservation, TaskNodes};
 use crate::ledger::{Schedule, TickRecord};
 use crate::shape::Resources;
 

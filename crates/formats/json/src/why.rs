@@ -1,14 +1,15 @@
 //! Explanations of why elements are in their state.
 
 use proto::api;
-
-use crate::generated::{ElementItem, Usual};
 use serde::Serialize;
 use utoipa::ToSchema;
 
+use crate::element::Attempt;
 use crate::format::at_ms;
-use crate::generated::Attempt;
-use crate::generated::{Expected, Reason};
+use crate::generated::{ElementItem, Expected, Reason, Usual};
+use crate::tick_state::TickSummary;
+
+include!(concat!(env!("OUT_DIR"), "/why.rs"));
 
 /// The explanation for a group of elements.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
