@@ -6,6 +6,7 @@
 use document::Fault;
 use model::job::limits::FAULTS_MAX;
 
+use crate::forms::Report;
 use crate::locate::{self, Place, strip_path};
 
 /// Fields of a task that are faulty without another field.
@@ -112,5 +113,19 @@ impl<'a> Faults<'a> {
         if !self.noted.found.contains(&fault) {
             self.noted.found.push(fault);
         }
+    }
+}
+
+impl Report for Faults<'_> {
+    fn add_with_hint(&mut self, field: &str, problem: &str, hint: Option<String>) {
+        Faults::add_with_hint(self, field, problem, hint);
+    }
+
+    fn add_at_key(&mut self, field: &str, problem: &str, hint: Option<String>) {
+        Faults::add_at_key(self, field, problem, hint);
+    }
+
+    fn is_left_out(&self, field: &str) -> bool {
+        Faults::is_left_out(self, field)
     }
 }

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::lists::OneOrList;
-use crate::faults::Faults;
+use super::report::Report;
 
 /// The keys of which a receiver has one.
 const KINDS: [&str; 8] =
@@ -84,7 +84,7 @@ impl Alerts {
         &self,
         path: &str,
         defaults: &[Alert],
-        faults: &mut Faults,
+        faults: &mut dyn Report,
     ) -> Vec<Alert> {
         let mut alerts = Vec::new();
         for kind in AlertKind::ALL {
@@ -120,7 +120,7 @@ impl From<&[Alert]> for Alerts {
 }
 
 impl Receiver {
-    fn to_spec(&self, field: &str, faults: &mut Faults) -> Option<AlertTarget> {
+    fn to_spec(&self, field: &str, faults: &mut dyn Report) -> Option<AlertTarget> {
         let fields = match self {
             Receiver::Word(word) => {
                 return json::parse_receiver(word)

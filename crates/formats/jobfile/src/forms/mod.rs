@@ -6,6 +6,7 @@
 mod alerts;
 mod lists;
 mod params;
+mod report;
 mod schedules;
 mod triggers;
 
@@ -17,13 +18,12 @@ use model::definition::limits::SCHEDULES_MAX;
 use model::definition::{Alert, AlertKind, Deadline};
 use model::{JobDefinition, JobSpec, ScheduleSpec};
 use params::{Param, ParamOrDefault};
+pub(crate) use report::Report;
 use schedules::{ANY_TIMING, Fields, Schedule, ScheduleOrCron};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use triggers::{IncomingWebhook, Watch};
 use utoipa::ToSchema;
-
-use crate::faults::Faults;
 
 /// The fields that stand beside those of `json::Job`.
 #[derive(Default, Serialize, Deserialize, ToSchema)]
@@ -52,7 +52,7 @@ pub(crate) struct Registration {
 
 impl Registration {
     /// Takes its fields out of a converted job.
-    pub(crate) fn take(job: &mut Map<String, Value>, faults: &mut Faults) -> Registration {
+    pub(crate) fn take(job: &mut Map<String, Value>, faults: &mut dyn Report) -> Registration {
         let fields = serde_json::json!(Registration::default());
         let own =
             fields.as_object().into_iter().flatten().filter_map(|(key, _)| job.remove_entry(key));
@@ -63,7 +63,7 @@ impl Registration {
     }
 
     /// The definition, with a job that has only its alerts.
-    pub(crate) fn into_spec(self, faults: &mut Faults) -> JobDefinition {
+    pub(crate) fn into_spec(self, faults: &mut dyn Report) -> JobDefinition {
         let Registration { params, schedule, deadline, on, webhook, watch } = self;
         let schedules = schedule.map_or(Vec::new(), OneOrList::into_items);
         let on = on.unwrap_or_default();
@@ -120,7 +120,7 @@ fn schedule_specs(
     schedules: Vec<ScheduleOrCron>,
     defaults: &ScheduleSpec,
     of_runs: &[Alert],
-    faults: &mut Faults,
+    faults: &mut dyn Report,
 ) -> Vec<ScheduleSpec> {
     let mut specs = Vec::new();
     // With one too many, the model reports the limit.
@@ -144,7 +144,7 @@ fn schedule_specs(
 }
 
 /// Adds a fault for each setting that needs a schedule, in a job that has none.
-fn refuse_schedule_settings(on: &Alerts, has_deadline: bool, faults: &mut Faults) {
+fn refuse_schedule_settings(on: &Alerts, has_deadline: bool, faults: &mut dyn Report) {
     let mut refuse = |key: &str| {
         faults.add_at_key(key, "is for schedules, and the job has no `schedule`", None);
     };

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::alerts::Alerts;
-use crate::faults::Faults;
+use super::report::Report;
 use crate::zone::zone_hint;
 
 /// Stands for a faulty timing, so that the rest of the schedule is still checked.
@@ -273,13 +273,13 @@ impl Schedule {
 }
 
 /// Parses the texts of one object, and notes their faults.
-pub(super) struct Fields<'a, 'b> {
+pub(super) struct Fields<'a> {
     /// What the paths of its fields begin with.
     pub(super) path: String,
-    pub(super) faults: &'a mut Faults<'b>,
+    pub(super) faults: &'a mut dyn Report,
 }
 
-impl Fields<'_, '_> {
+impl Fields<'_> {
     /// Parses the text of a field, if it is given.
     pub(super) fn parse<T, E: ToString>(
         &mut self,

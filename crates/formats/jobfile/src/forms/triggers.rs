@@ -7,7 +7,7 @@ use model::{SecretRef, definition};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::faults::Faults;
+use super::report::Report;
 
 /// How requests from outside start a job.
 #[derive(Serialize, Deserialize, ToSchema)]
@@ -73,7 +73,7 @@ impl From<&definition::IncomingWebhook> for IncomingWebhook {
 }
 
 impl Watch {
-    pub(super) fn into_spec(self, faults: &mut Faults) -> definition::Watch {
+    pub(super) fn into_spec(self, faults: &mut dyn Report) -> definition::Watch {
         let Watch { task, param, every, skip_existing, alert_after_failures, in_order } = self;
         let every_ms = parse_duration_ms(&every).unwrap_or_else(|why| {
             faults.add("watch.every", &why.to_string());
