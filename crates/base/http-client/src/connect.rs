@@ -9,17 +9,14 @@ use std::time::Duration;
 
 use http::Uri;
 use hyper_util::client::legacy::connect::HttpConnector;
-use hyper_util::rt::TokioIo;
-use tokio::net::{TcpStream, lookup_host};
+use tokio::net::lookup_host;
 use tokio::time::timeout;
 use tower::ServiceExt as _;
 
-use crate::{Client, Proxy, cause};
+use crate::{Client, Connection, Proxy, cause};
 
 /// With less time for an address, one that is only far away would count as dead.
 const ADDRESS_TIMEOUT_MIN: Duration = Duration::from_secs(2);
-
-pub(crate) type Connection = TokioIo<TcpStream>;
 
 /// Why there is no connection.
 #[derive(Debug, thiserror::Error)]

@@ -17,9 +17,10 @@ use http::{HeaderMap, HeaderValue, Request, Response, header};
 use http_body_util::{BodyExt, Full};
 use hyper_rustls::HttpsConnector;
 use hyper_util::client::legacy;
-use hyper_util::rt::TokioExecutor;
+use hyper_util::rt::{TokioExecutor, TokioIo};
 pub use proxy::Proxy;
 pub use tls_client::Authorities;
+use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tower::ServiceExt as _;
 use tower::timeout::Timeout;
@@ -135,6 +136,8 @@ impl Client {
             .build(Timeout::new(secured, connect_timeout).map_future(Box::pin))
     }
 }
+
+type Connection = TokioIo<TcpStream>;
 
 type Exchange<'a> = Pin<Box<dyn Future<Output = Result<Response<Vec<u8>>, Error>> + Send + 'a>>;
 

@@ -15,8 +15,7 @@ use hyper_util::client::proxy::matcher::Matcher;
 use ipnet::IpNet;
 use tower::ServiceExt as _;
 
-use crate::cause;
-use crate::connect::Connection;
+use crate::{Connection, cause};
 
 /// This machine and the metadata services.
 const ALWAYS_DIRECT: &str = "localhost, 127.0.0.0/8, ::1, 169.254.0.0/16, fe80::/10, fd00:ec2::/32";
