@@ -44,6 +44,8 @@ pub(crate) struct Candidates<'a> {
     /// The nodes on which this plan has placed a *trial*: a single element that tests whether a
     /// task still fails on the node. See [`Request::is_trial_on`].
     with_trial: BTreeSet<NodeId>,
+    /// Whether this plan has placed an element of a task that keeps failing on some node.
+    has_placed_failing_task: bool,
     /// The last node chosen by the `round_robin` policy.
     pub(crate) round_robin_last: Option<NodeId>,
     /// Whether the priority being planned is higher than the lowest priority in the queue.
@@ -81,6 +83,7 @@ impl<'a> Candidates<'a> {
             is_any_prefetching: OnceCell::new(),
             unoffered_capacity: BTreeMap::new(),
             with_trial: BTreeSet::new(),
+            has_placed_failing_task: false,
             round_robin_last: input.turn,
             is_urgent: false,
         }
@@ -159,6 +162,13 @@ impl<'a> Candidates<'a> {
         count
     }
 
+    /// Whether the task keeps failing on the node, and this plan may have placed it elsewhere. It then
+    /// avoids the node once the plan is committed.
+    pub(crate) fn may_soon_avoid(&self, slot: Slot, request: &Request<'_>) -> bool {
+        let Some(suspects) = &request.shape.suspects else { return false };
+        self.has_placed_failing_task && suspects.failing.contains(&self.get(slot).id)
+    }
+
     /// Returns how many of `count` elements may start on the node without delaying the task for
     /// which `reserved` is kept.
     ///
@@ -230,6 +240,7 @@ impl<'a> Candidates<'a> {
         if request.is_trial_on(candidate.id) {
             self.with_trial.insert(candidate.id);
         }
+        self.has_placed_failing_task |= request.shape.suspects.is_some();
         self.reserved.record_allocation(slot, candidate, request, count, self.now_ms);
 
         let reboots = request.reboots(self.state);

@@ -3,6 +3,7 @@
 
 mod gang_loans;
 mod preemption;
+mod projected;
 mod scale_up;
 mod victims;
 

@@ -11,9 +11,10 @@ use std::rc::Rc;
 use model::{Counted, NodeId, Resources};
 use proto::record::Preempt;
 use state_machine::queue::QueuedTask;
-use state_machine::{Demand, Shape, State, Taken};
+use state_machine::{Demand, Shape, State};
 
 use super::gang_loans::GangLoans;
+use super::projected::{ProjectedNode, ProjectedNodes, remove_from_all};
 use super::victims::{self, Victim, VictimSet};
 use crate::placement::capacity::{
     Allocation, BackfillWindow, Bottleneck, Candidates, Preemptible, ReservedCapacity,
@@ -57,16 +58,6 @@ pub(crate) struct Shortfall {
     /// The number of elements or gang members that still could not start.
     pub(crate) elements: u64,
 }
-
-/// A node as it will be once its stopping attempts have exited and the preempting tasks have started.
-#[derive(Clone, Debug)]
-struct ProjectedNode<'a> {
-    taken: Taken,
-    /// The attempts on the node that could still be preempted.
-    victims: Vec<Victim<'a>>,
-}
-
-type ProjectedNodes<'a> = BTreeMap<Slot, ProjectedNode<'a>>;
 
 /// The attempts to preempt so that one more element fits on a node. Options sort by their
 /// [`VictimSet`], so the option that stops the fewest attempts comes first.
@@ -167,7 +158,8 @@ impl<'a> Preemption<'a> {
         // allows only some elements to start. A node whose victims are already stopping needs no
         // further preemption, so the next plan chooses it again instead of stopping more attempts.
         let wanted = draft.pinned_count(of_task) as usize;
-        let mut open = self.cheapest_first(draft, of_task, draft.pinned_elements(of_task));
+        let elements = draft.pinned_elements(of_task);
+        let mut open = self.cheapest_first(draft, of_task, elements);
         for served in 0..wanted {
             let Some(element) = open.pop_front() else { return served > 0 };
             let request = element.request(of_task);
@@ -187,11 +179,21 @@ impl<'a> Preemption<'a> {
     /// Orders the elements for which room can be made by what that costs.
     fn cheapest_first(
         &mut self,
-        draft: &Draft<'a>,
+        draft: &mut Draft<'a>,
         of_task: &Request<'a>,
         elements: Vec<PinnedElement<'a>>,
     ) -> VecDeque<PinnedElement<'a>> {
-        let nodes = self.take_projected_nodes(draft);
+        // The victims for the quota and the locks are stopped whichever node is chosen, and may
+        // leave room on one.
+        let mut for_allowance = Vec::new();
+        if let Some(first) = elements.first().map(|element| element.request(of_task))
+            && draft.allowed_count(&first) == 0
+        {
+            for_allowance = self.victims_for_allowance(draft, &first).unwrap_or_default();
+        }
+        let mut nodes = self.take_projected_nodes(draft);
+        remove_from_all(&mut nodes, &for_allowance);
+
         let mut options = BTreeMap::new();
         for element in elements {
             let request = element.request(of_task);
@@ -202,7 +204,9 @@ impl<'a> Preemption<'a> {
                 options.insert(option, element);
             }
         }
-        self.cached_nodes = Some((draft.element_budget, nodes));
+        if for_allowance.is_empty() {
+            self.cached_nodes = Some((draft.element_budget, nodes));
+        }
         options.into_values().collect()
     }
 
@@ -434,6 +438,9 @@ impl<'a> Preemption<'a> {
         if request.shape.gang.is_some_and(|gang| count > gang.per_node_max()) {
             return None;
         }
+        if candidates.may_soon_avoid(slot, request) {
+            return None;
+        }
 
         // Skip this node if the freed capacity would go to another task's reservation. Capacity
         // kept for other preempting tasks needs no check, because `node.taken` includes it.
@@ -561,27 +568,5 @@ impl<'a> Preemption<'a> {
         let is_preempted =
             |attempt: Preemptible| self.stopped.iter().any(|victim| attempt.ends_with(victim));
         allocation.is_stopping || allocation.preemptible.is_some_and(is_preempted)
-    }
-}
-
-impl ProjectedNode<'_> {
-    /// Removes the `stopped` attempts and the other members of their gangs from this node, and
-    /// frees their resources.
-    fn remove(&mut self, stopped: &[Preemptible]) {
-        let ending = self.victims.extract_if(.., |victim| {
-            stopped.iter().any(|attempt| victim.preemptible.ends_with(attempt))
-        });
-        for victim in ending {
-            self.taken.remove(&victim.allocation.amounts, victim.allocation.gpus);
-        }
-    }
-}
-
-fn remove_from_all(nodes: &mut ProjectedNodes<'_>, stopped: &[Preemptible]) {
-    if stopped.is_empty() {
-        return;
-    }
-    for node in nodes.values_mut() {
-        node.remove(stopped);
     }
 }

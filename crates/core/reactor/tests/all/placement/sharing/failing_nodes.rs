@@ -193,6 +193,29 @@ fn runs_of_a_registered_job_learn_from_each_other() {
 }
 
 #[test]
+fn nothing_is_preempted_on_a_node_that_the_same_plan_makes_the_task_avoid() {
+    let job = || JobSpec {
+        name: "nightly".to_owned(),
+        source: Some(model::job::Source { version: 1, ..Default::default() }.into()),
+        tasks: vec![TaskSpec { priority: 80, ..task(1) }],
+        ..JobSpec::default()
+    };
+    let mut world = World::new(&[4, 1]);
+    for _ in 0..2 {
+        world.submit_job(job());
+        assert_eq!(world.end_all_on(0, &FAILS), 1);
+    }
+    world.submit("bob", TaskSpec { preemptible: true, ..task(4) });
+    world.place();
+    world.pass(60);
+
+    let first = world.submit_job(job()).unwrap();
+    world.submit_job(job());
+    assert_eq!(world.place(), [first]);
+    assert_eq!(world.stopping(), NONE);
+}
+
+#[test]
 fn a_failed_start_is_tried_on_one_other_node() {
     let mut world = World::new(&[3, 2, 1]);
     world.submit("ann", task(1));

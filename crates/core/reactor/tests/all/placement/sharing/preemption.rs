@@ -206,3 +206,21 @@ fn a_child_that_borrows_is_preempted_only_for_what_it_has_besides_the_loan() {
         assert_eq!(world.stopping().contains(&child), is_stopped);
     }
 }
+
+#[test]
+fn a_task_on_each_node_takes_the_room_that_its_victim_for_a_lock_leaves() {
+    let locks: model::Counted = [("db".to_owned(), 1)].into_iter().collect();
+    let mut world = World::new(&[1, 1]);
+    let holder =
+        world.submit("ann", on_nodes(&[1], TaskSpec { locks: locks.clone(), ..victim(1) }));
+    world.place();
+    world.pass(60);
+    // It is younger, and so the cheaper victim if the lock is ignored.
+    world.submit("ann", victim(1));
+    world.place();
+    world.pass(60);
+
+    world.submit("bob", on_each(0, TaskSpec { locks, ..urgent(1) }));
+    world.place();
+    assert_eq!(world.stopping(), [holder]);
+}
