@@ -85,7 +85,7 @@ impl Call for Submit {
         let request = SubmitRequest {
             job: Some(proto::encode_job(&self.job(number))),
             idempotency_key: key.unwrap_or_default(),
-            registered: None,
+            ..SubmitRequest::default()
         };
         client.submit(request).await.map(drop)
     }

@@ -198,6 +198,13 @@ impl Cluster {
         nodes.filter(|node| node.takes_work() && self.view.is_ready(node.id))
     }
 
+    /// Those, and the drained nodes that answer. Some task may run on each.
+    pub(crate) fn usable(&self) -> impl Iterator<Item = &Node> {
+        let nodes = self.state().nodes().values().map(|node| &**node);
+        let is_open = |node: &Node| node.takes_work() || node.is_only_drained();
+        nodes.filter(move |node| is_open(node) && self.view.is_ready(node.id))
+    }
+
     /// An operator sets the time a day ahead, and corrects that at once. No check may notice it.
     pub(crate) fn shift_time_and_back(&mut self) {
         for to_ms in [self.now_ms + 86_400 * SECOND, self.now_ms] {

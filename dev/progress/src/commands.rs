@@ -23,6 +23,7 @@ commands! {
     drawn:
         CreateCluster AdvanceTime ShiftTime
         AdmitNode RegisterNode AddProcessor SetNodeCondition LoseNode DrainNode ResumeNode RemoveNode
+        PlanDrain DrainGpu
         SubmitJob StageTasks Approve Cancel HoldRun ReleaseRun SetPriority SetTimeout
         MoveElements RequeueElements SignalElements
         Place PlaceGang Reserve Preempt RejectUnplaceable Report

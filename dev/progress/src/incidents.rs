@@ -18,6 +18,7 @@ enum Sequel {
     Lose,
     Return,
     Resume,
+    ResumeGpu(u32),
     Recover,
     Repair(UnfitFor),
 }
@@ -57,7 +58,8 @@ impl<'a> Incidents<'a> {
                 let part = if has_gpus && self.random.chance(300) {
                     UnfitFor::Gpu(take_gpu(cluster, id))
                 } else {
-                    let need = self.random.pick(&[directory, UnfitFor::ContainerEngine]);
+                    let needs = [directory, UnfitFor::ContainerEngine, UnfitFor::DiskSpace];
+                    let need = self.random.pick(&needs);
                     cluster.registration(id).unmet_needs.push(need.to_string());
                     cluster.report_condition(id);
                     need
@@ -73,6 +75,27 @@ impl<'a> Incidents<'a> {
                     ..Default::default()
                 }));
                 self.pending.push((later_ms, id, Sequel::Resume));
+            }
+            Incident::PlanDrain => {
+                cluster.commit(Kind::PlanDrain(record::PlanDrain {
+                    node_id,
+                    at_ms: later_ms,
+                    wait_ms: self.random.chance(500).then_some(0),
+                    ..Default::default()
+                }));
+                // Some are canceled before they begin.
+                let resume_ms = cluster.now_ms + self.random.pick(&[5, 30, 70]) * SECOND;
+                self.pending.push((resume_ms, id, Sequel::Resume));
+            }
+            Incident::DrainGpu => {
+                let Some(gpu) = self.random.choose(node.gpus().usable_for(0)) else { return };
+                let gpu = gpu as u32;
+                cluster.commit(Kind::DrainGpu(record::DrainGpu {
+                    node_id,
+                    gpu,
+                    ..Default::default()
+                }));
+                self.pending.push((later_ms, id, Sequel::ResumeGpu(gpu)));
             }
             Incident::RemoveNode => {
                 cluster.view.connections.remove(&id);
@@ -185,7 +208,17 @@ impl<'a> Incidents<'a> {
                     repair(cluster, id, &part);
                     has_repaired = true;
                 }
+                Sequel::ResumeGpu(gpu) => {
+                    cluster.commit(Kind::DrainGpu(record::DrainGpu {
+                        node_id: id.to_bytes(),
+                        gpu,
+                        resumes: true,
+                        ..Default::default()
+                    }));
+                    has_repaired = true;
+                }
                 Sequel::Resume => {
+                    has_repaired |= cluster.state().planned_drains().any(|planned| planned == id);
                     let node_id = id.to_bytes();
                     cluster.commit(Kind::ResumeNode(record::ResumeNode {
                         node_id,

@@ -130,6 +130,8 @@ impl<'a> World<'a> {
             | Incident::DegradeNode
             | Incident::DegradePart
             | Incident::DrainNode
+            | Incident::PlanDrain
+            | Incident::DrainGpu
             | Incident::RemoveNode => self.incidents.hit_node(cluster, incident),
             Incident::ResizePool | Incident::RemovePool => {
                 self.incidents.hit_pool(cluster, incident)

@@ -71,11 +71,20 @@ class Client:
         return int(applied["jobs"][0]["version"])
 
     def start(
-        self, name: str, params: Mapping[str, object] | None = None, *, idempotency_key: str | None = None
+        self,
+        name: str,
+        params: Mapping[str, object] | None = None,
+        *,
+        on: str | Sequence[str] | None = None,
+        idempotency_key: str | None = None,
     ) -> Run:
-        """Runs a registered job."""
+        """Runs a registered job, with `on` only on these of its nodes."""
         path = f"/jobs/{urllib.parse.quote(name, safe='')}/runs"
-        body = {"params": dict(params or {}), "actor": self._actor}
+        body: dict[str, object] = {"params": dict(params or {}), "actor": self._actor}
+        if on is not None:
+            if not on:
+                raise ValueError("`on` names no node; leave it out to run on all nodes of the job")
+            body["nodes"] = [on] if isinstance(on, str) else list(on)
         return self._submitted(self._transport.post(path, body, _key(idempotency_key)))
 
     def run(self, run: int | str) -> Run:

@@ -42,6 +42,20 @@ impl NodeGpus {
         offered.filter(move |at| !only_whole || is_whole(at))
     }
 
+    /// Whether one of them has this number.
+    pub fn contains(self, number: usize) -> bool {
+        self.usable_for(WHOLE).any(|at| at == number)
+    }
+
+    /// The same GPUs without the one that has this number.
+    #[must_use]
+    pub fn without(self, number: usize) -> NodeGpus {
+        if !self.contains(number) {
+            return self;
+        }
+        NodeGpus { count: self.count - 1, missing: GpuSet(self.missing.0 | 1 << number), ..self }
+    }
+
     /// Whether a task which wants this amount gets several GPUs, and slices among them.
     pub fn combines_slices_for(self, amount: u64) -> bool {
         amount > WHOLE

@@ -179,5 +179,8 @@ levels! {
         ALERTS_OF_DAYS,
         /// A job can take over the schedules of the job that it was renamed from.
         RENAMES,
+        /// A drain can be planned or concern one GPU, a task can run on a drained node, and a run of a registered
+        /// job remembers the nodes that it was aimed at.
+        MAINTENANCE,
     }
 }

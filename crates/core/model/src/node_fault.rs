@@ -18,6 +18,8 @@ named_enum! {
         DiskHangs = "disk_hangs",
         /// No output fits on that disk.
         DiskFull = "disk_full",
+        /// That disk is so full that only pinned tasks without files start.
+        DiskNearlyFull = "disk_nearly_full",
         /// No file can be created there.
         NoInodes = "no_inodes",
         /// That disk is read-only.
@@ -76,6 +78,10 @@ impl FaultKind {
             Self::DiskFull => {
                 of_disk("its data disk is full", "free space on that disk", SHOW_SPACE)
             }
+            Self::DiskNearlyFull => FaultTraits {
+                unfit_for: UnfitFor::DiskSpace,
+                ..of_disk("its data disk is nearly full", "free space on that disk", SHOW_SPACE)
+            },
             Self::NoInodes => of_disk(
                 "its data disk has no free inodes",
                 "delete files on that disk",
@@ -130,6 +136,7 @@ impl NodeFault {
     pub fn keeps_all_work_away(&self) -> bool {
         match self.unfit_for {
             UnfitFor::Nothing
+            | UnfitFor::DiskSpace
             | UnfitFor::Directory(_)
             | UnfitFor::ContainerEngine
             | UnfitFor::Gpu(_) => false,
@@ -195,11 +202,12 @@ impl NodeCondition {
         if texts.is_empty() { None } else { Some(texts.join("; ")) }
     }
 
-    /// The directories and the engine that the node cannot provide, sorted.
+    /// The disk space, the directories and the engine that the node cannot provide, sorted.
     pub fn unmet_needs(&self) -> Vec<UnfitFor> {
         let all = self.faults.iter().map(|fault| &fault.unfit_for);
-        let needs =
-            all.filter(|one| matches!(one, UnfitFor::Directory(_) | UnfitFor::ContainerEngine));
+        let needs = all.filter(|one| {
+            matches!(one, UnfitFor::DiskSpace | UnfitFor::Directory(_) | UnfitFor::ContainerEngine)
+        });
         BTreeSet::from_iter(needs).into_iter().take(Self::UNMET_NEEDS_MAX).cloned().collect()
     }
 

@@ -13,6 +13,8 @@ pub enum UnfitFor {
     Nothing,
     /// Work that needs the data disk. Every task does, for its output.
     DataDisk,
+    /// All work but the tasks that may use the reserve of the data disk.
+    DiskSpace,
     /// Work that needs this absolute directory, or something below it.
     Directory(String),
     /// Work with an image.
@@ -29,6 +31,7 @@ impl UnfitFor {
         match text.split_once(':').unwrap_or((text, "")) {
             ("nothing", "") => Some(Self::Nothing),
             ("data_disk", "") => Some(Self::DataDisk),
+            ("disk_space", "") => Some(Self::DiskSpace),
             ("directory", path) => Some(Self::Directory(path.to_owned())),
             ("container_engine", "") => Some(Self::ContainerEngine),
             ("gpu", number) => number.parse().ok().map(Self::Gpu),
@@ -44,6 +47,7 @@ impl UnfitFor {
             Self::Directory(directory) => {
                 paths_on_node(task).any(|path| is_within(path, directory))
             }
+            Self::DiskSpace => !task.may_use_disk_reserve(),
             Self::ContainerEngine => !task.container.image.is_empty(),
             Self::DataDisk | Self::AllWork => true,
         }
@@ -54,6 +58,7 @@ impl UnfitFor {
         match self {
             Self::Nothing | Self::DataDisk | Self::AllWork => None,
             Self::Directory(directory) => Some(format!("tasks that need `{directory}`")),
+            Self::DiskSpace => Some("tasks that have files or could run elsewhere".to_owned()),
             Self::ContainerEngine => Some("tasks with an image".to_owned()),
             Self::Gpu(number) => Some(format!("tasks from GPU {number}")),
         }
@@ -66,6 +71,7 @@ impl fmt::Display for UnfitFor {
         match self {
             Self::Nothing => f.write_str("nothing"),
             Self::DataDisk => f.write_str("data_disk"),
+            Self::DiskSpace => f.write_str("disk_space"),
             Self::Directory(path) => write!(f, "directory:{path}"),
             Self::ContainerEngine => f.write_str("container_engine"),
             Self::Gpu(number) => write!(f, "gpu:{number}"),
@@ -134,7 +140,10 @@ mod tests {
     #[test]
     fn each_form_is_read_back() {
         let directory = UnfitFor::Directory("/mnt/a:b".to_owned());
-        for one in [directory, UnfitFor::ContainerEngine, UnfitFor::Gpu(3), UnfitFor::DataDisk] {
+        let of_disk = [UnfitFor::DataDisk, UnfitFor::DiskSpace];
+        for one in
+            of_disk.into_iter().chain([directory, UnfitFor::ContainerEngine, UnfitFor::Gpu(3)])
+        {
             assert_eq!(UnfitFor::parse(&one.to_string()), Some(one));
         }
     }

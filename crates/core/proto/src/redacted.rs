@@ -21,7 +21,7 @@ impl Debug for api::SubmitRequest {
         let job = self.job.as_deref().map(<job::Job as prost::Message>::decode);
         let mut request = f.debug_struct("SubmitRequest");
         request.field("job", &job).field("idempotency_key", &self.idempotency_key);
-        request.field("registered", &self.registered).finish()
+        request.field("registered", &self.registered).field("aimed", &self.aimed).finish()
     }
 }
 

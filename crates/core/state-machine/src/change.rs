@@ -80,8 +80,14 @@ model::named_enum! {
         ResetTime = "reset-time",
         /// A node was drained.
         DrainNode = "drain-node",
-        /// A drained node was resumed.
+        /// A drained node was resumed, or its planned drain was canceled.
         ResumeNode = "resume-node",
+        /// A drain of a node was planned.
+        PlanDrain = "plan-drain",
+        /// A GPU was drained.
+        DrainGpu = "drain-gpu",
+        /// A drained GPU was resumed.
+        ResumeGpu = "resume-gpu",
         /// A node was removed.
         RemoveNode = "remove-node",
         /// A live node lost its membership, so that it can be removed later.

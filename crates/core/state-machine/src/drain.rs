@@ -6,6 +6,8 @@
 //! element is queued again, and no failure is counted. Tasks with checkpoints do not wait for the
 //! deadline: they are asked for one at once.
 //!
+//! A task with `allow_drained` is neither withdrawn nor stopped.
+//!
 //! This module must never end an attempt itself: that happens when the node reports its end or is
 //! lost.
 
@@ -45,8 +47,9 @@ pub(crate) fn begin(state: &mut State, context: &mut Context, node: NodeId, ask:
         spec.checkpoint.is_some() && live.stop.is_none() && !staying.contains(&live.seq)
     };
     interrupt(state, context, node, StopCause::Checkpoint, moves);
-    let attempts = attempts(state, node, |_, live| {
-        withdrawal::may_withdraw(live) && !staying.contains(&live.seq)
+    let Some(entry) = state.node(node) else { return };
+    let attempts = attempts(state, node, |spec, live| {
+        withdrawal::may_withdraw(live) && !staying.contains(&live.seq) && !entry.drain_spares(spec)
     });
     if !attempts.is_empty() {
         context.events.push(Event::Withdraw { node, attempts });
@@ -116,7 +119,8 @@ fn interrupt(
     let Some(node_entry) = state.node(node) else { return };
     let Some(drain) = &node_entry.drain else { return };
     let because = Arc::new(drain.because(&node_entry.name));
-    let attempts = attempts(state, node, filter);
+    let attempts =
+        attempts(state, node, |spec, live| filter(spec, live) && !node_entry.drain_spares(spec));
     for Attempt { element, .. } in &attempts {
         let Some(run) = state.run_mut(element.run) else { continue };
         let task = element.task as usize;

@@ -51,14 +51,15 @@ impl State {
             requirements.nodes.constraints.clone_from(&task.nodes.constraints);
         }
 
-        let is_machine = |node: &Node| {
-            node.labels.get(model::pool::LABEL).is_some_and(|pool| self.pools.get(pool).is_some())
-        };
         let nodes = self.nodes.values().filter(|node| {
             node.accepts(&requirements).is_ok()
-                && (has_names || !node.has_driver() && !is_machine(node))
+                && (has_names || !node.has_driver() && !self.is_pool_machine(node))
         });
         nodes.map(|node| &**node).collect()
+    }
+
+    pub(crate) fn is_pool_machine(&self, node: &Node) -> bool {
+        node.labels.get(model::pool::LABEL).is_some_and(|pool| self.pools.get(pool).is_some())
     }
 
     /// The names and ids among the nodes of a task that no node has.
@@ -112,7 +113,7 @@ pub fn absence(
         // Ended elements keep this text, so replicas of older versions have to agree on it.
         _ if node.is_lost && state.level < level::BOUND_ELEMENTS => Some("is away"),
         _ if node.is_lost => Some("is lost"),
-        _ if node.drain.is_some() => Some("is drained"),
+        _ if node.drain.is_some() && !node.drain_spares(task) => Some("is drained"),
         Ok(_) if task.reboots() && state.majority_needs(node.id) => {
             Some("must stay up while another control node is lost")
         }
@@ -265,7 +266,7 @@ struct Absent {
     wait_ends_ms: u64,
 }
 
-/// The queued elements for whose nodes `reason` returns one.
+/// The queued elements for whose nodes `reason` returns one, or that would run into a planned drain.
 fn absent(state: &State, id: RunId, task: TaskPosition, reason: AbsenceReason) -> Vec<Absent> {
     let Some(run) = state.run(id).filter(|run| run.held.is_none()) else { return Vec::new() };
     let spec = &run.spec.tasks[task as usize];
@@ -275,7 +276,12 @@ fn absent(state: &State, id: RunId, task: TaskPosition, reason: AbsenceReason) -
     let element = |ordinal| {
         let name = spec.node_of(ordinal)?;
         let node = nodes.get(name);
-        let mut why = reason(state, &run.spec, spec, node)?;
+        let is_too_long = |node| state.runs_into_drain(node, (id, task), state.time_ms());
+        let mut why = match reason(state, &run.spec, spec, node) {
+            Some(why) => why,
+            None if node.is_some_and(is_too_long) => "is drained before it would end",
+            None => return None,
+        };
         if node.is_none() && state.level < level::BOUND_ELEMENTS {
             // The words are part of the state, so older journal entries keep theirs.
             why = "is no longer in the cluster";

@@ -28,6 +28,8 @@ pub struct Demand<'a> {
     /// What it needs and some node cannot provide. Only the demand of a shape has these, because a
     /// fault that passes must not make a job invalid.
     pub(crate) unmet_needs: &'a [UnfitFor],
+    /// How much time it needs before a planned drain, in milliseconds. Only the demand of a shape has any.
+    pub(crate) time_needed_ms: u64,
     /// What the node must be able to do. That depends on its job too, so nothing outside of this
     /// crate can make a demand without one.
     pub(crate) capabilities: Capabilities,
@@ -118,7 +120,7 @@ impl Taken {
     }
 }
 
-/// What only the sessions know about a node.
+/// What only the sessions know about a node, and what holds only for one plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NodeLimits {
     /// How many tasks it can run at once, whatever they reserve.
@@ -135,12 +137,16 @@ pub struct NodeLimits {
     pub foreign: Resources,
     /// The share of its disk that was measured to be free; `None` if it has not reported that.
     pub free_disk_percent: Option<u32>,
+    /// Whether it takes only tasks that may run on a drained node.
+    pub is_drained: bool,
+    /// How long it is until its planned drain, in milliseconds.
+    pub time_left_ms: u64,
 }
 
 /// Why a node cannot take an element. If several reasons apply, it is the first in this order.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Misfit {
-    /// The job names other nodes, or the task avoids this one, or a fault keeps it away from there.
+    /// The job names other nodes, or the task avoids this one, or a fault or a drain keeps it away from there.
     OtherNode,
     /// The labels of the node do not meet this constraint.
     Constraint(Constraint),
@@ -184,6 +190,7 @@ impl<'a> Demand<'a> {
             only: None,
             avoided: &[],
             unmet_needs: &[],
+            time_needed_ms: 0,
             capabilities: foreign::needs(job, task),
         }
     }
@@ -210,6 +217,7 @@ impl<'a> Demand<'a> {
             only: None,
             avoided: shape.suspects.as_deref().map_or(&[], |suspects| &suspects.avoided),
             unmet_needs: &shape.unmet_needs,
+            time_needed_ms: shape.time_needed_ms(),
             capabilities: shape.capabilities,
         }
     }
@@ -222,6 +230,11 @@ impl<'a> Demand<'a> {
     /// All that an element reserves.
     pub fn amounts(&self) -> Amounts {
         Amounts { resources: self.wants, counted: self.counted().clone() }
+    }
+
+    /// Whether elements may run on a node that is drained.
+    pub fn allows_drained(&self) -> bool {
+        self.requirements.is_some_and(|requirements| requirements.nodes.allow_drained)
     }
 
     /// Whether elements may be placed on a node that has no room yet, and wait there.
@@ -242,6 +255,8 @@ impl Default for NodeLimits {
             enforced_by_engine: Controllers::ALL,
             foreign: Resources::default(),
             free_disk_percent: Some(100),
+            is_drained: false,
+            time_left_ms: u64::MAX,
         }
     }
 }
@@ -300,6 +315,11 @@ impl<'a> Room<'a> {
             return Err(Misfit::OtherNode);
         }
         if demand.unmet_needs.iter().any(|need| self.node.unmet_needs.contains(need)) {
+            return Err(Misfit::OtherNode);
+        }
+        if (self.limits.is_drained && !demand.allows_drained())
+            || demand.time_needed_ms > self.limits.time_left_ms
+        {
             return Err(Misfit::OtherNode);
         }
 

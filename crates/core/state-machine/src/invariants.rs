@@ -234,7 +234,8 @@ impl State {
             Some(Timer::Drain { at_ms: drain.until_ms?, node: *id })
         });
         let reboots = self.nodes.values().filter_map(|node| node.reboot_timer());
-        tokens.chain(join_tokens).chain(drains).chain(reboots).collect()
+        let planned = self.nodes.values().filter_map(|node| node.planned_drain_timer());
+        tokens.chain(join_tokens).chain(drains).chain(reboots).chain(planned).collect()
     }
 
     fn delayed(&self, run: RunId, task: u32) -> RangeSet {
@@ -343,7 +344,9 @@ impl State {
         let stops = |at: &Assigned| {
             let run = self.runs.get_if_decoded(at.run);
             let live = run.and_then(|run| run.tasks[at.task as usize].live.get(&at.ordinal));
+            let task = run.map(|run| &run.spec.tasks[at.task as usize]);
             live.is_some_and(|live| live.is_being_ended())
+                || task.is_some_and(|task| node.drain_spares(task))
         };
         let is_over = node.drain.as_ref().is_some_and(|drain| drain.stops);
         (is_over && !node.assigned.values().all(stops))

@@ -9,6 +9,7 @@
 //! rules may change between versions, and two versions would then disagree about the state.
 
 pub mod access;
+mod aim;
 pub mod answer;
 mod apply;
 mod attempt_results;
@@ -42,6 +43,7 @@ mod new_run;
 pub mod node;
 mod node_names;
 mod pending_timeout;
+mod planned_drain;
 pub mod pools;
 pub mod queue;
 mod queue_limits;
@@ -80,6 +82,7 @@ pub use locks::Locks;
 pub use members::{JoinToken, Member, Members};
 pub use node::{Assigned, Condition, Drain, Loan, Node, Reboot};
 pub use node_names::ElementNodes;
+pub use planned_drain::PlannedDrain;
 pub use pools::{Failures, Machine, Pool, Pools};
 pub use queue::{Queue, Shape};
 pub use record::{DecodeError, decode, decode_up_to, encode};

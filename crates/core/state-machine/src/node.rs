@@ -16,6 +16,7 @@ use proto::foreign::{Cloud, Remote, Takes};
 
 use crate::context::Context;
 use crate::extensions::Extensions;
+use crate::planned_drain::PlannedDrain;
 
 /// A node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -57,8 +58,12 @@ pub struct Node {
     pub is_lost: bool,
     /// The attempts that run for longer than the lease, and stay placed when the node is lost.
     pub extensions: Extensions,
-    /// The drain, if the node is being drained; nothing is placed on it then.
+    /// The drain, if the node is being drained; nothing is placed on it then but the tasks that it spares.
     pub drain: Option<Drain>,
+    /// The drain that begins later, if one is planned.
+    pub planned_drain: Option<PlannedDrain>,
+    /// The GPUs that no further attempt gets, by number, with who drained each and why.
+    pub drained_gpus: BTreeMap<u32, Cause>,
     /// The text of its faults that keep all work away, by its own report; nothing is placed on it then.
     pub degraded: Option<String>,
     /// The directories and the engine that it cannot provide, by its own report; no task that needs one is placed on it.
@@ -224,10 +229,15 @@ impl Node {
         }
     }
 
-    /// The GPUs that it offers.
-    pub fn gpus(&self) -> NodeGpus {
+    /// The GPUs that it has reported, including those that are drained.
+    pub fn reported_gpus(&self) -> NodeGpus {
         let count = self.counted.get(gpus::NAME) / gpus::WHOLE;
         NodeGpus { count, missing: self.missing_gpus, slices: self.gpu_slices }
+    }
+
+    /// The GPUs that attempts can get.
+    pub fn gpus(&self) -> NodeGpus {
+        self.drained_gpus.keys().fold(self.reported_gpus(), |all, gpu| all.without(*gpu as usize))
     }
 
     /// How much of `counted` is in use. This leaves out what attempts hold of missing GPUs.
@@ -276,6 +286,19 @@ impl Node {
     /// Whether attempts may be placed on it, provided it is connected and has room.
     pub fn takes_work(&self) -> bool {
         self.condition() == Condition::Ready
+    }
+
+    /// Whether nothing but a drain keeps it from taking work, so that it takes the tasks which that spares.
+    pub fn is_only_drained(&self) -> bool {
+        matches!(self.condition(), Condition::Drained(_))
+            && self.degraded.is_none()
+            && self.reboot.is_none()
+            && !self.labels.contains_key(model::pool::LABEL)
+    }
+
+    /// Whether a drain lets this task run. That of a pool's machine never does, because the machine is to end.
+    pub fn drain_spares(&self, task: &model::TaskSpec) -> bool {
+        task.nodes.allow_drained && !self.labels.contains_key(model::pool::LABEL)
     }
 
     /// Whether only a fault of its own keeps it from taking work.

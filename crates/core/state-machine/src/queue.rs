@@ -50,6 +50,8 @@ pub struct Shape {
     pub suspects: Option<Arc<Suspects>>,
     /// The directories and the engine that it needs, and that some node cannot provide.
     pub unmet_needs: Vec<UnfitFor>,
+    /// Its [`timeout_ms`], if a drain is planned that it must not run into.
+    pub exact_timeout_ms: Option<u64>,
     /// Whether a task has submitted it. The extra GPUs of exclusive tasks then do not count against it.
     pub is_from_task: bool,
 }
@@ -84,6 +86,7 @@ impl Shape {
             capabilities: foreign::needs(job, spec),
             suspects: None,
             unmet_needs: Vec::new(),
+            exact_timeout_ms: None,
             is_from_task: job.submitting_run().is_some(),
         }
     }
@@ -202,6 +205,11 @@ impl Queue {
             tasks.by_age.clone().into_iter().map(move |((run, task), _)| (shape.clone(), run, task))
         };
         self.shapes.iter().flat_map(of_shape)
+    }
+
+    /// Whether a queued task may run on a node that is drained.
+    pub fn has_task_for_drained_nodes(&self) -> bool {
+        self.shapes.keys().any(|shape| crate::Demand::of(shape).allows_drained())
     }
 
     /// The number of queued tasks.

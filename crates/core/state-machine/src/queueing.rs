@@ -11,8 +11,28 @@ impl State {
     pub fn shape(&self, run: &Run, task: QueuedTask) -> Shape {
         let spec = &run.spec.tasks[task.1 as usize];
         let shape = Shape::of(&run.spec, spec).after(self.sharing.times_of_task(task));
-        let unmet_needs = self.unmet_needs_of(spec);
-        Shape { suspects: self.suspects(task).cloned(), unmet_needs, ..shape }.in_queue(task)
+        let shape = self.shape_for_nodes(shape, spec);
+        Shape { suspects: self.suspects(task).cloned(), ..shape }.in_queue(task)
+    }
+
+    /// Sets the parts of a task's shape that it has only while some node has a fault or a planned drain.
+    pub(crate) fn shape_for_nodes(&self, shape: Shape, task: &model::TaskSpec) -> Shape {
+        let unmet_needs = self.unmet_needs_of(task);
+        Shape { unmet_needs, exact_timeout_ms: self.exact_timeout_of(task), ..shape }
+    }
+
+    /// Reads every queued task. That happens only for the first and the last node with the same fault, or
+    /// with a planned drain.
+    pub(crate) fn reshape_queue(&mut self) {
+        for (shape, id, position) in self.queue.clone().iter() {
+            let Some(run) = self.run(id) else { continue };
+            let spec = &run.spec.tasks[position as usize];
+            let new = self.shape_for_nodes(shape.clone(), spec);
+            if new != shape {
+                self.queue.remove(&shape, (id, position));
+                self.queue.insert(new, (id, position), crate::queue::timeout_ms(spec));
+            }
+        }
     }
 
     /// Whether a task exists, and has elements that can be placed.

@@ -56,6 +56,8 @@ pub struct State {
     pub(crate) nodes: OrdMap<NodeId, Arc<Node>>,
     /// Whatever is among the `unmet_needs` of any node.
     pub(crate) unmet_needs: OrdSet<model::UnfitFor>,
+    /// The nodes that have a `planned_drain`.
+    pub(crate) planned_drains: OrdSet<NodeId>,
     pub(crate) keys: IdempotencyKeys,
     pub(crate) tokens: Tokens,
     pub(crate) access: Access,
@@ -491,12 +493,13 @@ impl State {
         }
         self.runs.insert(id, &index_entry.owner, run);
 
-        let decoded = if self.unmet_needs.is_empty() { None } else { self.run(id) };
+        let needs_tasks = !self.unmet_needs.is_empty() || !self.planned_drains.is_empty();
+        let decoded = if needs_tasks { self.run(id) } else { None };
         for (shape, task, timeout_ms) in &index_entry.queued {
             let times = self.sharing.times_of_task((id, *task));
             let mut shape = shape.clone().after(times).in_queue((id, *task));
             if let Some(run) = &decoded {
-                shape.unmet_needs = self.unmet_needs_of(&run.spec.tasks[*task as usize]);
+                shape = self.shape_for_nodes(shape, &run.spec.tasks[*task as usize]);
             }
             self.queue.insert(shape, (id, *task), *timeout_ms);
         }

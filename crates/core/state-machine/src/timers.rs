@@ -56,6 +56,13 @@ pub enum Timer {
         /// The node.
         node: NodeId,
     },
+    /// The start of a planned drain.
+    PlannedDrain {
+        /// When, Unix milliseconds.
+        at_ms: u64,
+        /// The node.
+        node: NodeId,
+    },
 }
 
 /// What a timer of a task is for.
@@ -87,6 +94,7 @@ impl Timer {
             | Timer::JoinToken { at_ms, .. }
             | Timer::Drain { at_ms, .. }
             | Timer::Reboot { at_ms, .. }
+            | Timer::PlannedDrain { at_ms, .. }
             | Timer::Task { at_ms, .. } => *at_ms,
         }
     }
@@ -95,12 +103,15 @@ impl Timer {
     fn fires_ms(&self, kept_until_ms: u64) -> u64 {
         match self {
             Timer::Token { .. } | Timer::JoinToken { .. } => self.at_ms().max(kept_until_ms),
-            Timer::Drain { .. } | Timer::Task { .. } | Timer::Reboot { .. } => self.at_ms(),
+            Timer::Drain { .. }
+            | Timer::Task { .. }
+            | Timer::Reboot { .. }
+            | Timer::PlannedDrain { .. } => self.at_ms(),
         }
     }
 
     /// The lowest possible timer of each kind.
-    fn lowest() -> [Timer; 5] {
+    fn lowest() -> [Timer; 6] {
         let at_ms = 0;
         [
             Timer::Token { at_ms, id: "".into() },
@@ -108,6 +119,7 @@ impl Timer {
             Timer::Drain { at_ms, node: NodeId::default() },
             Timer::Task { at_ms, run: RunId(0), task: 0, purpose: TaskTimer::Retry },
             Timer::Reboot { at_ms, node: NodeId::default() },
+            Timer::PlannedDrain { at_ms, node: NodeId::default() },
         ]
     }
 }

@@ -8,7 +8,6 @@ use std::collections::BTreeSet;
 use model::{NodeId, TaskSpec, UnfitFor};
 
 use crate::node::Node;
-use crate::queue::{Shape, timeout_ms};
 use crate::state::State;
 
 impl Node {
@@ -17,9 +16,10 @@ impl Node {
         self.unmet_needs.iter().find(|need| need.includes(task))
     }
 
-    /// Whether it takes work, and no fault keeps this task away.
+    /// Whether it takes work or is only drained for others, and no fault keeps this task away.
     pub fn takes_work_like(&self, task: &TaskSpec) -> bool {
-        self.takes_work() && self.unmet_need_of(task).is_none()
+        let is_open = self.takes_work() || (task.nodes.allow_drained && self.is_only_drained());
+        is_open && self.unmet_need_of(task).is_none()
     }
 
     /// Whether only a fault of its own keeps it from taking this task.
@@ -51,20 +51,7 @@ impl State {
         let all = BTreeSet::from_iter(self.nodes.values().flat_map(|node| &node.unmet_needs));
         if !all.iter().copied().eq(&self.unmet_needs) {
             self.unmet_needs = all.into_iter().cloned().collect();
-            self.reshape_for_unmet_needs();
-        }
-    }
-
-    /// Reads every queued task. That happens only for the first and the last node with the same fault.
-    fn reshape_for_unmet_needs(&mut self) {
-        for (shape, id, position) in self.queue.clone().iter() {
-            let Some(run) = self.run(id) else { continue };
-            let spec = &run.spec.tasks[position as usize];
-            let unmet_needs = self.unmet_needs_of(spec);
-            if unmet_needs != shape.unmet_needs {
-                self.queue.remove(&shape, (id, position));
-                self.queue.insert(Shape { unmet_needs, ..shape }, (id, position), timeout_ms(spec));
-            }
+            self.reshape_queue();
         }
     }
 }

@@ -102,7 +102,9 @@ pub use login::{
     BeginLogin, CreateTicket, FinishLogin, FinishedLogin, Link, Login, SignOn, Ticket,
 };
 pub use members::{ConfirmOff, CreateJoinToken, ResetTime, SetOutlast};
-pub use node::{AddNode, Drain, Node, NodeDetail, Nodes, Remove, Removed, Resume, Resumed};
+pub use node::{
+    AddNode, Drain, Node, NodeDetail, Nodes, PlanDrain, Remove, Removed, Resume, Resumed,
+};
 pub use node_selection::NodeSelection;
 pub use output::{Encoding, Line, Output, Stream};
 pub use over_time::{

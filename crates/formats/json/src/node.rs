@@ -9,7 +9,7 @@ use utoipa::ToSchema;
 use crate::ecs::Ecs;
 use crate::element::Element;
 use crate::format::text;
-use crate::generated::{Draining, Forwarding, Heard, Load, Reservation};
+use crate::generated::{Because, Draining, Forwarding, Heard, Load, Reservation};
 use crate::limits::Enforcement;
 use crate::shape::Resources;
 
@@ -51,6 +51,12 @@ pub struct Node {
     /// Details if it is drained, which means that nothing is placed on it. `null` if it accepts
     /// tasks, provided that it is connected.
     pub drain: Option<Draining>,
+    /// The drain that begins later. Left out if none is planned.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub planned_drain: Option<PlannedDrain>,
+    /// The GPUs that no further task gets. Left out if there are none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub drained_gpus: Option<Vec<DrainedGpu>>,
     /// Which limits of tasks it enforces. Left out if it is not connected.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub limits: Option<Enforcement>,
@@ -102,6 +108,24 @@ pub struct Drain {
     /// How long running tasks may continue before they are stopped, in milliseconds; `null` for no
     /// limit.
     #[schema(example = 3_600_000)]
+    pub wait_ms: Option<u64>,
+    /// A human-readable reason.
+    pub reason: Option<String>,
+    /// Who makes the request, as `user:NAME`. Only used with the token of the data directory.
+    pub actor: Option<String>,
+}
+
+/// When and how to drain a node. It needs either `at` or `delay_ms`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct PlanDrain {
+    /// When the drain begins.
+    pub at: Option<crate::dependencies::NotBefore>,
+    /// How long from now it begins, in milliseconds.
+    #[schema(example = 86_400_000)]
+    pub delay_ms: Option<u64>,
+    /// How long running tasks may continue once it has begun, in milliseconds; `null` for no limit.
+    #[schema(example = 0)]
     pub wait_ms: Option<u64>,
     /// A human-readable reason.
     pub reason: Option<String>,
@@ -198,6 +222,9 @@ impl From<&api::NodeStatus> for Node {
             containment: node.containment.clone(),
             labels: node.labels.iter().map(|(key, value)| (key.clone(), value.clone())).collect(),
             drain: node.drain.as_ref().map(Draining::from),
+            planned_drain: node.planned_drain.as_ref().map(PlannedDrain::from),
+            drained_gpus: (!node.drained_gpus.is_empty())
+                .then(|| node.drained_gpus.iter().map(DrainedGpu::from).collect()),
             limits: node.enforcement.as_ref().map(Enforcement::from),
             load: node.load.as_ref().map(Load::from),
             url: node.processor.as_ref().map(|processor| processor.url.clone()),

@@ -23,6 +23,10 @@ pub struct NodeSelection {
     #[schema(example = json!(["node-01"]))]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub names: Vec<String>,
+    /// Whether it may run on a node that is drained, which then does not stop it. It has to name its
+    /// nodes, or run on each node. Requires the role operator.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub allow_drained: bool,
 }
 
 impl From<&model::NodeSelection> for NodeSelection {
@@ -34,6 +38,7 @@ impl From<&model::NodeSelection> for NodeSelection {
             constraints: texts(&nodes.constraints),
             prefer: texts(&nodes.prefer),
             names: nodes.names.clone(),
+            allow_drained: nodes.allow_drained,
         }
     }
 }
@@ -45,6 +50,7 @@ impl NodeSelection {
             constraints: constraints("nodes.constraints", &self.constraints, fault),
             prefer: constraints("nodes.prefer", &self.prefer, fault),
             names: self.names,
+            allow_drained: self.allow_drained,
         }
     }
 }

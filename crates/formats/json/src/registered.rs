@@ -159,6 +159,11 @@ pub struct StartJob {
     pub start_delay_ms: Option<u64>,
     /// Whether the run is held until it is released.
     pub hold: bool,
+    /// The names or ids of the nodes to run on, each of which the job has to allow. If it has tasks that
+    /// run on each node, this applies only to those.
+    pub nodes: Vec<String>,
+    /// Whether the same tasks may run on a node that is drained. Requires the role operator.
+    pub allow_drained: bool,
     /// Who is told when the run ends, in addition to the receivers of the job.
     pub on: crate::receiver::RunAlerts,
     /// Who makes the request, as `user:NAME`. Only used with the token of the data directory.

@@ -73,6 +73,7 @@ fn full() -> job::Job {
     };
     let constraint = |text| vec![model::Constraint::parse(text).unwrap()];
     let nodes = model::NodeSelection {
+        allow_drained: true,
         constraints: constraint("gpu=a100"),
         prefer: constraint("disk=ssd"),
         names: vec!["node-01".into()],

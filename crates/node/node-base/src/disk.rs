@@ -72,7 +72,12 @@ impl Disk {
         self.free_and_reserve().is_some_and(|(free, reserve)| free < reserve)
     }
 
-    /// Whether space is so low that no more tasks are started.
+    /// Whether not even a task that frees the disk can start.
+    pub fn is_full(&self) -> bool {
+        DiskSpace::of(&self.dir).is_some_and(|space| space.is_full())
+    }
+
+    /// Whether space is so low that only tasks are started which may use the reserve.
     pub fn is_critical(&self) -> bool {
         self.free_and_reserve().is_some_and(|(free, reserve)| free < reserve / 2)
     }
@@ -108,8 +113,7 @@ impl Disk {
         DiskSpace::of(&self.dir).is_some_and(|space| space.shortage() != SpaceShortage::None)
     }
 
-    /// Logs when space runs low and when it recovers. Returns whether it is so low that no more
-    /// tasks may be started.
+    /// Logs when space runs low and when it recovers. Returns [`Disk::is_critical`].
     pub fn watch(&self) -> bool {
         let Some((free, reserve)) = self.free_and_reserve() else { return false };
         let low = free < reserve;

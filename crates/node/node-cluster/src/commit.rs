@@ -238,6 +238,7 @@ fn is_idempotent(command: &Kind) -> bool {
     match command {
         Kind::SubmitJob(submit) => !submit.idempotency_key.is_empty(),
         Kind::SetMember(_) | Kind::AdmitNode(_) | Kind::Cancel(_) => true,
+        Kind::PlanDrain(_) | Kind::DrainGpu(_) => true,
         Kind::DrainNode(_) | Kind::ResumeNode(_) | Kind::AddProcessor(_) => true,
         Kind::ChangeTriggers(_) | Kind::SetMemberKey(_) => true,
         Kind::Approve(_) | Kind::StageTasks(_) | Kind::ChangeAccess(_) => true,

@@ -48,6 +48,7 @@ fn from_wire(sent: proto::peer::Connection) -> Option<(NodeId, Connection)> {
         enforced_by_engine,
         foreign: sent.foreign.map(Into::into).unwrap_or_default(),
         free_disk_percent: load.and_then(|load| load.free_disk_percent()),
+        ..NodeLimits::default()
     };
 
     let connection = Connection {

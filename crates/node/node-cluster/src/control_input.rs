@@ -31,6 +31,8 @@ pub enum Input {
     Close,
     /// Pause or resume placement.
     PausePlacement(bool),
+    /// Whether the disk is so full that only tasks are placed which may free it.
+    SaveDiskSpace(bool),
     /// These lists are being fetched from other control nodes.
     AwaitLists(BTreeSet<Items>),
     /// Asks which nodes would be lost by now if fewer were silent.

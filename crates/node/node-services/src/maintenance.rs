@@ -4,13 +4,14 @@
 //! fact that the state machine cannot know: a connected node is alive, so an operator cannot declare it
 //! dead. A live worker can only be cut off, which waits for its lease to expire.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use model::{Cause, Hinted, LEASE_MARGIN_MS, Missing, NodeId, Refused};
-use proto::api::NodeStatus;
+use proto::api::{DrainGpuRequest, NodeStatus, PlanDrainRequest, ResumeNodeResponse};
 use proto::record::command::Kind;
-use proto::record::{DrainNode, RemoveNode, ResumeNode};
+use proto::record::{DrainGpu, DrainNode, PlanDrain, RemoveNode, ResumeNode};
 use query::View;
 use state_machine::Answer;
 use tokio::time::Instant;
@@ -51,13 +52,7 @@ impl Maintenance<'_> {
         because: Cause,
     ) -> Result<NodeStatus, Refused> {
         check_lengths(&because)?;
-        if wait_ms.is_some_and(|wait_ms| u128::from(wait_ms) > WAIT_MAX.as_millis()) {
-            let days = WAIT_MAX.as_secs() / (24 * 3600);
-            return Err(Refused::Invalid(Hinted::new(
-                format!("wait_ms: must be at most {days} days"),
-                "omit it to let running tasks finish",
-            )));
-        }
+        check_wait(wait_ms)?;
 
         let (view, progress) = self.state.view_and_progress(true).await?;
         let node = find(query::nodes(&view), id)?.node_id();
@@ -117,17 +112,94 @@ impl Maintenance<'_> {
         tokio::time::timeout_at(until, handover).await.is_ok()
     }
 
-    /// Returns a node to service. The flag says whether it was drained.
-    pub async fn resume(&self, id: &str, because: Cause) -> Result<(NodeStatus, bool), Refused> {
+    /// Plans a drain for `at_ms`, or for `delay_ms` from now if that is 0.
+    pub async fn plan_drain(
+        &self,
+        request: &PlanDrainRequest,
+        because: Cause,
+    ) -> Result<NodeStatus, Refused> {
         check_lengths(&because)?;
-        let node = find(query::nodes(&*self.state.view().await?), id)?.node_id();
+        check_wait(request.wait_ms)?;
+        let view = self.state.view().await?;
+        let node = find_worker(&view, &request.id)?.id;
+
+        let now_ms = system::now_ms();
+        let at_ms = match (request.at_ms, request.delay_ms) {
+            (0, delay_ms) => now_ms.saturating_add(delay_ms),
+            (at_ms, 0) => at_ms,
+            _ => return Err(Refused::invalid("delay_ms: cannot be given together with a time")),
+        };
+        if at_ms <= now_ms || u128::from(at_ms - now_ms) > WAIT_MAX.as_millis() {
+            return Err(Refused::Invalid(Hinted::new(
+                "the drain has to begin in the future, and within a year",
+                "a time without a zone is in UTC; to drain the node now, give no time",
+            )));
+        }
+
+        let plan = PlanDrain {
+            node_id: node.to_bytes(),
+            at_ms,
+            wait_ms: request.wait_ms,
+            because: Some(because.into()),
+            from: self.committer.source(),
+        };
+        self.commit_change(Kind::PlanDrain(plan), node).await
+    }
+
+    /// Drains one GPU of a node, or returns it to service.
+    pub async fn drain_gpu(
+        &self,
+        request: &DrainGpuRequest,
+        because: Cause,
+    ) -> Result<NodeStatus, Refused> {
+        check_lengths(&because)?;
+        let view = self.state.view().await?;
+        let node = find_worker(&view, &request.id)?;
+
+        // A GPU that is missing may come back, and should then stay out.
+        let numbers = node.reported_gpus().usable_for(0).chain(node.missing_gpus.iter());
+        let drained = node.drained_gpus.keys().copied();
+        let numbers = BTreeSet::from_iter(numbers.map(|at| at as u32).chain(drained));
+        if !numbers.contains(&request.gpu) {
+            let numbers = Vec::from_iter(numbers.iter().map(u32::to_string));
+            let has = if numbers.is_empty() { "none".to_owned() } else { numbers.join(", ") };
+            let (name, gpu) = (&node.name, request.gpu);
+            return Err(Refused::invalid(format!("node `{name}` has no GPU {gpu}; it has {has}")));
+        }
+
+        let drain = DrainGpu {
+            node_id: node.id.to_bytes(),
+            gpu: request.gpu,
+            resumes: request.resume,
+            because: Some(because.into()),
+            from: self.committer.source(),
+        };
+        self.commit_change(Kind::DrainGpu(drain), node.id).await
+    }
+
+    async fn commit_change(&self, command: Kind, node: NodeId) -> Result<NodeStatus, Refused> {
+        match self.committer.commit(command).await? {
+            Answer::Done => self.node_status(node).await,
+            other => Err(unexpected(other)),
+        }
+    }
+
+    /// Returns a node to service, and cancels its planned drain.
+    pub async fn resume(&self, id: &str, because: Cause) -> Result<ResumeNodeResponse, Refused> {
+        check_lengths(&because)?;
+        let before = find(query::nodes(&*self.state.view().await?), id)?;
+        let node = before.node_id();
         let resume = ResumeNode {
             node_id: node.to_bytes(),
             because: Some(because.into()),
             from: self.committer.source(),
         };
         match self.committer.commit(Kind::ResumeNode(resume)).await? {
-            Answer::Resumed { was_drained } => Ok((self.node_status(node).await?, was_drained)),
+            Answer::Resumed { was_drained } => Ok(ResumeNodeResponse {
+                node: Some(self.node_status(node).await?),
+                was_drained,
+                canceled_drain_ms: before.planned_drain.map_or(0, |drain| drain.at_ms),
+            }),
             other => Err(unexpected(other)),
         }
     }
@@ -371,6 +443,23 @@ fn removal_conflict(view: &View, node: &NodeStatus, force: bool) -> Option<Refus
         return conflict(&format!("{placed} {are} placed there"), hint);
     }
     None
+}
+
+fn check_wait(wait_ms: Option<u64>) -> Result<(), Refused> {
+    if wait_ms.is_none_or(|wait_ms| u128::from(wait_ms) <= WAIT_MAX.as_millis()) {
+        return Ok(());
+    }
+    let days = WAIT_MAX.as_secs() / (24 * 3600);
+    Err(Refused::Invalid(Hinted::new(
+        format!("wait_ms: must be at most {days} days"),
+        "omit it to let running tasks finish",
+    )))
+}
+
+fn find_worker<'a>(view: &'a View, id: &str) -> Result<&'a state_machine::Node, Refused> {
+    let found = find(query::nodes(view), id)?;
+    let node = view.state.node(found.node_id());
+    node.ok_or_else(|| Refused::invalid(format!("node `{}` runs no tasks", found.name)))
 }
 
 #[cfg(test)]

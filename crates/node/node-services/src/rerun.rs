@@ -84,7 +84,8 @@ impl Reruns<'_> {
         if let Some(job) = &mut job {
             has_other_day = ticks::is_for_another_day(&view, &history, &resolved.spec, job);
             if has_other_day && let Some(source) = &mut job.source {
-                **source = Source { version: source.version, ..Source::default() };
+                let nodes = std::mem::take(&mut source.nodes);
+                **source = Source { version: source.version, nodes, ..Source::default() };
             }
             // Results can be matched with the new job's elements only once those are known.
             job.keep_nodes_of(&resolved.spec);

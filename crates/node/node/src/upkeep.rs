@@ -112,13 +112,21 @@ impl Task {
     /// Runs until the node stops.
     pub(crate) async fn run(self) {
         let mut is_placement_paused = false;
+        let mut saves_space = false;
         let mut due = CompactionSchedule::new(self.storage.compaction_bytes);
         let mut ticks = tokio::time::interval(INTERVAL);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
 
         for count in 1u32.. {
             ticks.tick().await;
-            let should_pause = self.disk.watch();
+            let should_save = self.disk.watch();
+            if should_save != saves_space {
+                saves_space = should_save;
+                if self.control.send(Input::SaveDiskSpace(should_save)).await.is_err() {
+                    return;
+                }
+            }
+            let should_pause = should_save && self.disk.is_full();
             if should_pause != is_placement_paused {
                 is_placement_paused = should_pause;
                 if self.control.send(Input::PausePlacement(should_pause)).await.is_err() {

@@ -4,7 +4,7 @@ use model::{Cause, NodeId, NodeState};
 use proto::api::{self, NodeStatus};
 use reactor::control::Connection;
 use state_machine::node::Assigned;
-use state_machine::{Drain, Member, Node};
+use state_machine::{Drain, Member, Node, PlannedDrain};
 
 use crate::element::{current_attempt, queued_status};
 use crate::status::ElementStatus;
@@ -82,6 +82,8 @@ fn status(view: &View, id: NodeId, node: &Node) -> NodeStatus {
         node.rebooted_by().map(|by| format!("no new work while run {} reboots it", by.run));
     let reasons: Vec<String> = drain
         .into_iter()
+        .chain(node.planned_drain.as_ref().map(describe_planned_drain))
+        .chain(drained_gpu_texts(node))
         .chain(reboot)
         .chain([degraded.clone()])
         .filter(|reason| !reason.is_empty())
@@ -102,6 +104,8 @@ fn status(view: &View, id: NodeId, node: &Node) -> NodeStatus {
         processor: node.processor.as_deref().cloned(),
         labels: node.labels.clone().into_iter().collect(),
         drain: node.drain.as_ref().map(draining),
+        planned_drain: node.planned_drain.clone().map(planned_drain),
+        drained_gpus: drained_gpus(node),
         load: connection.and_then(|connection| connection.load).map(Into::into),
         enforcement: connection.map(|connection| connection.enforcement.clone()),
         forwarding: connection.map(|connection| connection.forwarding.clone()).unwrap_or_default(),
@@ -115,6 +119,31 @@ fn status(view: &View, id: NodeId, node: &Node) -> NodeStatus {
 fn draining(drain: &Drain) -> api::Drain {
     let Drain { because, since_ms, until_ms, stops } = drain.clone();
     api::Drain { because: Some(because.into()), since_ms, until_ms, stops, ..api::Drain::default() }
+}
+
+fn planned_drain(PlannedDrain { because, at_ms, wait_ms }: PlannedDrain) -> api::PlannedDrain {
+    api::PlannedDrain { because: Some(because.into()), at_ms, wait_ms }
+}
+
+fn drained_gpus(node: &Node) -> Vec<api::DrainedGpu> {
+    let drained = |(gpu, because): (&u32, &Cause)| api::DrainedGpu {
+        gpu: *gpu,
+        because: Some(because.clone().into()),
+        in_use: node.gpus_in_use.used(*gpu as usize) > 0,
+    };
+    node.drained_gpus.iter().map(drained).collect()
+}
+
+/// Describes each drained GPU, such as `GPU 2 is drained by user:ann: its fan is broken`.
+pub(crate) fn drained_gpu_texts(node: &Node) -> impl Iterator<Item = String> {
+    let text = |(gpu, because)| format!("GPU {gpu} is {}", describe_drain(because));
+    node.drained_gpus.iter().map(text)
+}
+
+/// Describes a planned drain, such as `at 2027-01-10T08:00:00Z it will be drained by user:ann: new kernel`.
+pub(crate) fn describe_planned_drain(drain: &PlannedDrain) -> String {
+    let at = model::instant::rfc3339_seconds(drain.at_ms);
+    format!("at {at} it will be {}", describe_drain(&drain.because))
 }
 
 /// Describes a drain, such as `drained by user:ann: new kernel`.

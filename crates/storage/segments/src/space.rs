@@ -3,8 +3,8 @@
 //! Output shares its disk with what the node itself needs: journal, history and snapshots. A
 //! reserve is kept for running work, and new work is refused once the reserve is in use. Attempts
 //! with much output are stopped slightly above the reserve, so that no task can keep its node from
-//! accepting work. Attempts with little output may use half of the reserve, so that even on a full
-//! disk short messages get through.
+//! accepting work. Attempts with little output may use nearly all of the reserve, so that short
+//! messages get through, and a task can still run that frees the disk.
 //!
 //! Existing output is not removed for space that something else takes: such a disk is full for a
 //! while, but removed output is gone for good.
@@ -16,6 +16,8 @@ const RESERVE_DIVISOR: u64 = 20;
 const RESERVE_BYTES: (u64, u64) = (16 << 20, 1 << 30);
 /// With less free space not even a few small files can be written.
 const FREE_BYTES_MIN: u64 = 4 << 20;
+/// Output never takes this much, or a quarter of the reserve if that is less.
+const FLOOR_BYTES_MAX: u64 = 16 << 20;
 /// On a disk too small for these bounds, output leaves one part in so many free.
 const SMALL_DISK_DIVISOR: u64 = 8;
 
@@ -60,6 +62,11 @@ impl DiskSpace {
         self.reserve().min(self.size / SMALL_DISK_DIVISOR)
     }
 
+    /// Whether half of the reserve is used. Only tasks that cannot run elsewhere may start then.
+    pub fn is_nearly_full(&self) -> bool {
+        self.free < self.output_reserve() / 2
+    }
+
     /// Whether all new output is dropped for lack of space.
     pub fn is_full(&self) -> bool {
         self.free < self.output_floor()
@@ -67,7 +74,7 @@ impl DiskSpace {
 
     /// With less free space, no more output is written.
     pub(super) fn output_floor(&self) -> u64 {
-        self.output_reserve() / 2
+        (self.output_reserve() / 4).min(FLOOR_BYTES_MAX)
     }
 
     /// With less free space, only attempts with little output may write.
@@ -105,6 +112,16 @@ mod tests {
                 SpaceShortage::Critical(7 << 20)
             );
         }
+    }
+
+    #[test]
+    fn a_disk_is_nearly_full_long_before_it_is_full() {
+        let of = |free_mib: u64| DiskSpace { free: free_mib << 20, size: 16 << 30 };
+        let both = |space: DiskSpace| (space.is_nearly_full(), space.is_full());
+        assert_eq!(
+            [500, 399, 16, 15].map(of).map(both),
+            [(false, false), (true, false), (true, false), (true, true)]
+        );
     }
 
     #[test]

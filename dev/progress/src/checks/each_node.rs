@@ -43,7 +43,11 @@ fn selected_count(cluster: &Cluster, spec: &TaskSpec) -> usize {
 pub(crate) fn runs_that_must_make_way(cluster: &Cluster) -> Vec<RunId> {
     let state = cluster.state();
     let is_unavailable = |need: &Need| {
-        let mut available = state.nodes().values().filter(|node| node.takes_work());
+        let is_open = |node: &Node| node.takes_work() || node.is_only_drained();
+        let mut available = state
+            .nodes()
+            .values()
+            .filter(|node| is_open(node) && !need.is_drained_from(cluster, node));
         need.spec().each_node.is_some()
             && !available.any(|node| need.is_bound_to(node) && !need.is_kept_from(node))
     };

@@ -3,7 +3,7 @@
 use model::{Attempt, NodeId, RunId};
 use proto::record::{Preempt, Reserve};
 use reactor::placement::Plan;
-use state_machine::{Event, PickRefusal};
+use state_machine::{Event, Node, PickRefusal};
 
 use super::room::{self, Held, LOCKS, Need};
 use crate::Fault;
@@ -16,16 +16,23 @@ pub(crate) fn check(cluster: &Cluster, plan: &Plan) -> Result<(), Fault> {
     check_priorities(cluster, plan)
 }
 
-/// No element goes to a node that cannot provide its directory or its engine.
+/// No element goes to a node that cannot provide what it needs, or where it would run into a drain.
 fn check_faults(cluster: &Cluster, plan: &Plan) -> Result<(), Fault> {
     let state = cluster.state();
+    let is_restricted = |node: &Node| {
+        !node.unmet_needs.is_empty() || node.drain.is_some() || node.planned_drain.is_some()
+    };
     for place in &plan.places {
         let node = NodeId::from_bytes(&place.node_id).and_then(|id| state.node(id));
-        let Some(node) = node.filter(|node| !node.unmet_needs.is_empty()) else { continue };
+        let Some(node) = node.filter(|node| is_restricted(node)) else { continue };
         let picks = place.picks.iter();
-        let mut needs = picks.flat_map(|pick| Need::all_of(state, RunId(pick.run), pick.task));
-        if let Some(need) = needs.find(|need| need.is_kept_from(node)) {
-            return Err(room::fault("placed in spite of a fault", cluster, need.key()));
+        for need in picks.flat_map(|pick| Need::all_of(state, RunId(pick.run), pick.task)) {
+            if need.is_kept_from(node) {
+                return Err(room::fault("placed in spite of a fault", cluster, need.key()));
+            }
+            if need.is_drained_from(cluster, node) {
+                return Err(room::fault("placed in spite of a drain", cluster, need.key()));
+            }
         }
     }
     Ok(())
@@ -44,7 +51,7 @@ fn check_reservation(cluster: &Cluster, reserve: &Reserve) -> Result<(), Fault> 
     let idle = Held::nothing(cluster);
     for id in &reserve.node_ids {
         let members = reserve.node_ids.iter().filter(|other| *other == id).count() as u64;
-        let node = cluster.ready().find(|node| node.id.to_bytes() == *id);
+        let node = cluster.usable().find(|node| node.id.to_bytes() == *id);
         let serves = |need: &Need| node.is_some_and(|node| idle.count_on(node, need) >= members);
         if !elements.iter().any(serves) {
             return Err(room::fault("useless reservation", cluster, first.key()));
@@ -146,7 +153,7 @@ pub(crate) fn check_preemption(cluster: &Cluster, preempt: &Preempt) -> Result<(
         .any(|need| !need.is_of(task) && need.spec().priority >= priority);
     let are_alike = elements.iter().all(|need| need.each == elements[0].each);
     let is_child = elements[0].run.spec.graph.parent.is_some();
-    if has_rival || is_child || !are_alike || cluster.ready().any(|node| node.prefetched > 0) {
+    if has_rival || is_child || !are_alike || cluster.usable().any(|node| node.prefetched > 0) {
         return Ok(());
     }
     for spared in cluster.placed().iter().filter(|placed| victims.contains(&placed.attempt)) {
@@ -169,7 +176,7 @@ fn ends_with(placed: &Placed, victim: Attempt) -> bool {
 fn is_in_the_way(cluster: &Cluster, elements: &[Need], victim: Attempt) -> bool {
     let idle = Held::nothing(cluster);
     let hinders = |placed: &Placed, need: &Need| {
-        let node = cluster.ready().find(|node| node.id == placed.live.node);
+        let node = cluster.usable().find(|node| node.id == placed.live.node);
         node.is_some_and(|node| idle.count_on(node, need) > 0)
             || (need.each[LOCKS] > 0 && !placed.spec().locks.is_empty())
             || (need.is_limited(cluster.state()) && placed.run.spec.owner == need.run.spec.owner)
@@ -191,7 +198,7 @@ fn startable_count(cluster: &Cluster, elements: &[Need], victims: &[Attempt]) ->
     let on_node = |node| elements.iter().map(|need| held_for(need).count_on(node, need)).max();
     let spec = smallest.spec();
     let limits = [
-        cluster.ready().filter_map(on_node).sum(),
+        cluster.usable().filter_map(on_node).sum(),
         held_for(smallest).allowed_count(smallest),
         smallest.task_run().parallel_left(spec.indices().parallel_max()),
         smallest.run.parallel_left(),

@@ -149,8 +149,23 @@ impl Need {
                 self.spec().container.image.is_empty() && self.spec().cwd == *directory
             }
             UnfitFor::ContainerEngine => !self.spec().container.image.is_empty(),
+            UnfitFor::DiskSpace => !self.spec().may_use_disk_reserve(),
             other => unreachable!("the state does not store {other}"),
         })
+    }
+
+    /// Whether the node is drained, or will be before an attempt that starts now is sure to have ended.
+    pub(super) fn is_drained_from(&self, cluster: &Cluster, node: &Node) -> bool {
+        let spec = self.spec();
+        if spec.nodes.allow_drained {
+            return false;
+        }
+        let Some(planned) = &node.planned_drain else { return node.drain.is_some() };
+
+        let timeouts = [spec.timeout_ms, spec.total_timeout_ms].into_iter().filter(|ms| *ms > 0);
+        let ran_ms = cluster.state().shape(&self.run, (self.id, self.task)).ran_ms;
+        let needed_ms = timeouts.min().or(ran_ms.map(|ms| 2 * ms));
+        node.drain.is_some() || needed_ms.is_none_or(|ms| cluster.now_ms + ms > planned.at_ms)
     }
 
     /// Whether it may run on a node, however large that is.
@@ -315,12 +330,13 @@ impl<'a> Held<'a> {
         need.counts_as_waiting_parent(parent)
             && (!node.takes_work()
                 || need.is_kept_from(node)
+                || need.is_drained_from(self.cluster, node)
                 || parents.count_within(node, NodeLimits::default(), need) == 0)
     }
 
     /// How many elements fit on a node, or how many members of a gang may go there.
     pub(super) fn count_on(&self, node: &Node, need: &Need) -> u64 {
-        if need.is_kept_from(node) {
+        if need.is_kept_from(node) || need.is_drained_from(self.cluster, node) {
             return 0;
         }
         let suspects = self.cluster.state().suspects((need.id, need.task));

@@ -70,8 +70,8 @@ impl Starts {
         }
 
         let fits = |need: &&Need| {
-            (held.is_within_limits(need) && held.has_room(cluster.ready(), need))
-                || held.fits_with_loans(cluster.ready(), need, &need.lenders(cluster))
+            (held.is_within_limits(need) && held.has_room(cluster.usable(), need))
+                || held.fits_with_loans(cluster.usable(), need, &need.lenders(cluster))
         };
         let fitting = Vec::from_iter(waiting.iter().filter(fits));
         // What blocks has to be as old as a guess is long, and a wrong guess may come in between.
@@ -123,7 +123,7 @@ impl Starts {
     fn check_parked(&mut self, cluster: &Cluster) -> Result<(), Fault> {
         let mut parked = Vec::new();
         if cluster.state().runs().len() > 1 {
-            for node in cluster.ready() {
+            for node in cluster.usable() {
                 let prefetched = node.assigned.iter().filter(|(_, at)| at.prefetched);
                 parked.extend(prefetched.map(|(seq, _)| (node.id, *seq)));
             }
@@ -152,13 +152,13 @@ impl Starts {
             let may_pass = passes_by_guess(state, need, &waiting);
             let is_open =
                 |node: &&Node| may_pass || !is_kept_for_other(cluster, node, need, &waiting);
-            let nodes = cluster.ready().chain(room::future_machines(state, need)).filter(is_open);
+            let nodes = cluster.usable().chain(room::future_machines(state, need)).filter(is_open);
             let has_room = lasting.is_within_limits(need) && lasting.has_room(nodes, need);
 
             let mut lenders = need.lenders(cluster);
             lenders.retain(|lender| !ends(lender));
             let nodes =
-                cluster.ready().filter(|node| is_open(node) || borrows_all(node, need, &lenders));
+                cluster.usable().filter(|node| is_open(node) || borrows_all(node, need, &lenders));
             !programs.of(need.spec()).is_stream
                 && (has_room || lasting.fits_with_loans(nodes, need, &lenders))
         };
@@ -285,7 +285,7 @@ fn fits_beside_reservations(
         of_parent.with_loans(other, &lenders).count_on(node, other) > 0
     };
     let mut held = held.clone();
-    let mut open = Vec::from_iter(cluster.ready().filter(|node| !is_stopping_any(state, node)));
+    let mut open = Vec::from_iter(cluster.usable().filter(|node| !is_stopping_any(state, node)));
 
     for reservation in state.sharing().reservations().iter().filter(|one| !need.is_of(one.task)) {
         let (id, task) = reservation.task;

@@ -101,6 +101,8 @@ features! {
         BadNode 15,
         /// It starts in a directory that a node may lose.
         SharedDirectory 25 fork,
+        /// It may run on a drained node, and so names its nodes or runs on each.
+        AllowDrained 20 fork,
     }
 }
 
@@ -161,8 +163,10 @@ features! {
         Rerun 40,
         ControlSchedule 70,
         RevokeToken 12,
-        /// A node has a fault of a directory, of its engine or of one GPU for a while.
+        /// A node has a nearly full disk, or a fault of a directory, of its engine or of one GPU, for a while.
         DegradePart 30 fork,
+        PlanDrain 20 fork,
+        DrainGpu 15 fork,
     }
 }
 

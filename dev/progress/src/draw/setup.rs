@@ -82,6 +82,9 @@ fn name_each_field(node: Node) {
         drain,
         degraded,
         unmet_needs,
+        // The incidents `PlanDrain` and `DrainGpu` set these.
+        planned_drain,
+        drained_gpus,
         // The incidents `LoseNode` and `RestartNode` change these, the last with the feature `OnLost`.
         is_lost,
         epoch,
@@ -125,6 +128,9 @@ fn limits(random: &Random, scenario: &Scenario) -> NodeLimits {
         // Only a processor has these.
         refused_sizes: RefusedSizes::default(),
         free_disk_percent: Some(if is_busy { 30 } else { 100 }),
+        // The planner derives these from the state.
+        is_drained: false,
+        time_left_ms: u64::MAX,
     }
 }
 

@@ -163,11 +163,15 @@ impl Draw<'_> {
     fn nodes(self) -> NodeSelection {
         let conditions = ["kind=a", "kind!=a", "pool", "!pool"]
             .map(|text| vec![Constraint::parse(text).expect("it is a constraint")]);
-        let names: &[&str] = self.with(F::NamedNodes, &[&["n1"][..], &["n2"], &["n1", "n3"]]);
+        let mut names: &[&str] = self.with(F::NamedNodes, &[&["n1"][..], &["n2"], &["n1", "n3"]]);
+        if self.has(F::AllowDrained) && names.is_empty() {
+            names = &["n1", "n2"];
+        }
         NodeSelection {
             constraints: self.with(F::Constraint, &conditions),
             prefer: self.with(F::Prefer, &conditions),
             names: names.iter().map(|name| (*name).to_owned()).collect(),
+            allow_drained: self.has(F::AllowDrained),
         }
     }
 

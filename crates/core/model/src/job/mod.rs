@@ -3,6 +3,7 @@
 //! [`JobSpec::faults`] is called when a job is submitted, never by the replicated state machine:
 //! the rules may change between versions, but a job that was accepted stays accepted.
 
+mod aim;
 pub mod alerts;
 mod array;
 mod capabilities;
@@ -47,6 +48,7 @@ use crate::rare::{Rare, shared_default};
 use crate::resources::Resources;
 use crate::state::TaskState;
 
+pub use aim::Aim;
 pub use array::ArraySpec;
 pub use capabilities::Capabilities;
 pub use cgroup::{IoLimit, Limits, OnOom};

@@ -18,6 +18,8 @@ pub struct NodeSelection {
     pub prefer: Vec<Constraint>,
     /// The names or ids of the nodes that may run it; empty for any.
     pub names: Vec<String>,
+    /// Whether it may run on a node that is drained, which then does not stop it.
+    pub allow_drained: bool,
 }
 
 /// A condition on the labels of a node.
@@ -57,9 +59,12 @@ pub struct Requirements {
 impl Requirements {
     /// Whether its elements may wait on a node for free CPUs and memory. Counted resources
     /// and locks are taken when an element is placed, and files would take up the node's memory or
-    /// disk.
+    /// disk. A drained node takes nothing in advance.
     pub fn allow_prefetch(&self) -> bool {
-        self.counted.is_empty() && self.locks.is_empty() && !self.has_files
+        self.counted.is_empty()
+            && self.locks.is_empty()
+            && !self.has_files
+            && !self.nodes.allow_drained
     }
 }
 

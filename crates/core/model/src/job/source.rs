@@ -15,4 +15,6 @@ pub struct Source {
     pub offset_s: i32,
     /// The time that the tick covers.
     pub period: Period,
+    /// The nodes that the run was aimed at; empty if it runs where its job says.
+    pub nodes: Vec<String>,
 }

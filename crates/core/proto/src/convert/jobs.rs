@@ -456,6 +456,7 @@ mod tests {
         task.counted = [("license".to_owned(), 2)].into_iter().collect();
         let constraint = |text| Constraint::parse(text).unwrap();
         task.nodes = NodeSelection {
+            allow_drained: true,
             constraints: vec![constraint("gpu=a100"), constraint("!slow")],
             prefer: vec![constraint("disk=ssd")],
             names: vec!["node-01".into()],

@@ -117,6 +117,7 @@ impl From<&NodeSelection> for job::Nodes {
             constraints: texts(&nodes.constraints),
             prefer: texts(&nodes.prefer),
             names: nodes.names.clone(),
+            allow_drained: nodes.allow_drained,
         }
     }
 }
@@ -134,6 +135,7 @@ impl TryFrom<job::Nodes> for NodeSelection {
             constraints: parsed(nodes.constraints, "nodes.constraints")?,
             prefer: parsed(nodes.prefer, "nodes.prefer")?,
             names: nodes.names,
+            allow_drained: nodes.allow_drained,
         })
     }
 }

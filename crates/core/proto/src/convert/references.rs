@@ -30,17 +30,24 @@ impl From<job::SecretVariable> for (String, SecretRef) {
 
 impl From<&Source> for job::Source {
     fn from(source: &Source) -> Self {
-        let Source { version, schedule, tick_ms, offset_s, period } = source.clone();
+        let Source { version, schedule, tick_ms, offset_s, period, nodes } = source.clone();
         let Period { start_ms: period_start_ms, end_ms: period_end_ms } = period;
-        job::Source { version, schedule, tick_ms, offset_s, period_start_ms, period_end_ms }
+        job::Source { version, schedule, tick_ms, offset_s, period_start_ms, period_end_ms, nodes }
     }
 }
 
 impl From<job::Source> for Source {
     fn from(source: job::Source) -> Self {
-        let job::Source { version, schedule, tick_ms, offset_s, period_start_ms, period_end_ms } =
-            source;
+        let job::Source {
+            version,
+            schedule,
+            tick_ms,
+            offset_s,
+            period_start_ms,
+            period_end_ms,
+            nodes,
+        } = source;
         let period = Period { start_ms: period_start_ms, end_ms: period_end_ms };
-        Source { version, schedule, tick_ms, offset_s, period }
+        Source { version, schedule, tick_ms, offset_s, period, nodes }
     }
 }

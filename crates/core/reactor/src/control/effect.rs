@@ -81,6 +81,8 @@ pub enum Event {
     Timer,
     /// Pauses or resumes placement. It is paused while the node's disk is nearly full.
     PausePlacement(bool),
+    /// Whether to place only tasks that may use the reserve of a disk, because that of this node is nearly full.
+    SaveDiskSpace(bool),
     /// These lists are being fetched from other control nodes. Tasks that need one are not placed meanwhile.
     AwaitLists(std::collections::BTreeSet<model::Items>),
     /// The node is shutting down, so nothing more is placed.

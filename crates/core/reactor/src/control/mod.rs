@@ -178,6 +178,10 @@ impl Control {
                 self.placement_paused = pause;
                 self.needs_plan = true;
             }
+            Event::SaveDiskSpace(saves) => {
+                self.placement.saves_disk_space = saves;
+                self.needs_plan = true;
+            }
             Event::AwaitLists(lists) => {
                 self.placement.awaited_lists = lists.into_iter().collect();
                 self.needs_plan = true;

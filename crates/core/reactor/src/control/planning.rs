@@ -35,7 +35,9 @@ impl Control {
         // Even if all nodes are degraded, a plan has to reject the tasks that must not wait.
         let is_in_service =
             |node: &Node| node.takes_work() || node.is_degraded() || node.reboot.is_some();
-        if !placement_input.nodes.keys().filter_map(|id| self.state.node(*id)).any(is_in_service) {
+        if !placement_input.nodes.keys().filter_map(|id| self.state.node(*id)).any(is_in_service)
+            && !self.state.queue().has_task_for_drained_nodes()
+        {
             return;
         }
         self.planning = self.leader;

@@ -15,6 +15,9 @@ pub struct PlacementInput {
     /// Uploads (item lists and files for standard input) that the leader still has to fetch from
     /// another control node. Tasks that need one of them are not placed.
     pub awaited_lists: OrdSet<Items>,
+    /// Whether only tasks that may use the reserve of a disk are placed. Each placement takes space in the
+    /// leader's journal.
+    pub saves_disk_space: bool,
     /// The backfill strategy. Only simulations change the default.
     pub backfill: Backfill,
     /// The current time in Unix milliseconds. The planner uses the state's time if that is later.
@@ -59,8 +62,9 @@ impl PlacementInput {
         PlacementInput { nodes, ..PlacementInput::default() }
     }
 
-    /// Whether the task needs an upload that the leader has not fetched yet.
-    pub(super) fn awaits_list(&self, task: &TaskSpec) -> bool {
+    /// Whether the task needs an upload that the leader has not fetched yet, or space that the leader saves.
+    pub(super) fn holds_back(&self, task: &TaskSpec) -> bool {
         task.uploads().any(|list| self.awaited_lists.contains(&list))
+            || (self.saves_disk_space && !task.may_use_disk_reserve())
     }
 }

@@ -1,7 +1,7 @@
 //! What a worker says about itself: in the hello, and later in its condition.
 
 use model::job::limits::LABELS_MAX;
-use model::{Counted, FaultKind, GpuSet, NodeCondition, NodeFault, gpus, level};
+use model::{Counted, FaultKind, GpuSet, NodeCondition, NodeFault, UnfitFor, gpus, level};
 use proto::ConditionFields;
 use proto::job::{Enforcement, Label, Unstored};
 use proto::session::{Condition, Hello};
@@ -106,7 +106,14 @@ impl Worker {
 
     /// All that is wrong with the node. It knows this also without a session.
     pub fn node_condition(&self) -> NodeCondition {
-        self.supervisor_faults.faults().iter().chain(self.own_faults.faults()).cloned().collect()
+        // A pool replaces a machine that takes no work, which serves better than waiting for a clean-up.
+        let is_machine = self.config.labels.iter().any(|(key, _)| key == model::pool::LABEL);
+        let closing_machine = |fault: &NodeFault| match fault.unfit_for {
+            UnfitFor::DiskSpace if is_machine => fault.clone().keeping_away(UnfitFor::DataDisk),
+            _ => fault.clone(),
+        };
+        let faults = self.supervisor_faults.faults().iter().chain(self.own_faults.faults());
+        faults.map(closing_machine).collect()
     }
 
     /// The GPUs that have a fault.

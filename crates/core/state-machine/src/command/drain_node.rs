@@ -71,16 +71,21 @@ pub(crate) fn resume(
         let why = "is ending this machine, and starts another one if work waits";
         return Err(Refusal::Pool { name: pool.spec.name.clone(), why: why.into() });
     }
-    if clear_drain(state, node).is_none() {
-        return Ok(Answer::Resumed { was_drained: false });
+
+    let was_planned = state.set_planned_drain(node, None).is_some();
+    let was_drained = clear_drain(state, node).is_some();
+    if was_drained {
+        if let Some(entry) = state.node_mut(node) {
+            entry.note_condition(context);
+        }
+        context.events.push(Event::NodeResumed { node });
     }
-    if let Some(entry) = state.node_mut(node) {
-        entry.note_condition(context);
+    if was_drained || was_planned {
+        let because = resume.because.clone().unwrap_or_default();
+        let from = resume.from.as_ref();
+        context.record_change(Change::new(Action::ResumeNode, name, &because, from));
     }
-    context.events.push(Event::NodeResumed { node });
-    let because = resume.because.clone().unwrap_or_default();
-    context.record_change(Change::new(Action::ResumeNode, name, &because, resume.from.as_ref()));
-    Ok(Answer::Resumed { was_drained: true })
+    Ok(Answer::Resumed { was_drained })
 }
 
 /// Removes a node's drain and its timer.

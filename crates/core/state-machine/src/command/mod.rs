@@ -7,6 +7,7 @@ pub(crate) mod approve;
 pub(crate) mod audit_entry;
 pub(crate) mod cancel;
 pub(crate) mod create_cluster;
+pub(crate) mod drain_gpu;
 pub(crate) mod drain_node;
 pub(crate) mod extension;
 pub(crate) mod hold;

@@ -270,12 +270,16 @@ fn check(
     let node = state.node(node).ok_or(PickRefusal::NodeEpoch)?;
     match node.condition() {
         Condition::Ready => {}
+        Condition::Drained(_) if spec.nodes.allow_drained && node.is_only_drained() => {}
         Condition::Lost => return Err(PickRefusal::NodeEpoch),
         Condition::Drained(_) | Condition::Rebooting => return Err(PickRefusal::Draining),
         Condition::Degraded(_) => return Err(PickRefusal::Degraded),
     }
     if node.unmet_need_of(spec).is_some() {
         return Err(PickRefusal::Degraded);
+    }
+    if state.runs_into_drain(node, (RunId(pick.run), pick.task), context.now_ms) {
+        return Err(PickRefusal::Draining);
     }
     if spec.each_node.is_some() {
         check_pinned(context, node, &run, pick)?;

@@ -141,6 +141,7 @@ impl Scheduler<'_> {
             tick_ms: pending.tick.at_ms,
             offset_s: if self.context.level >= level::PERIODS { pending.tick.offset_s } else { 0 },
             period: pending.period,
+            nodes: Vec::new(),
         };
         with_authors_rights(self.state, &self.version, job, source)
     }

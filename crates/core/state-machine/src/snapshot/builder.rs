@@ -176,6 +176,8 @@ impl StateBuilder {
             self.state.timers.set(Timer::Drain { at_ms: until_ms, node: id });
         }
 
+        let drained_gpu =
+            |one: proto::record::DrainGpu| (one.gpu, one.because.unwrap_or_default().into());
         let capacity = register.capacity.ok_or("a node has no capacity")?;
         let node = Node {
             id,
@@ -205,6 +207,8 @@ impl StateBuilder {
             last_seq: item.last_seq,
             retained_seq_max: item.retained_seq_max,
             drain,
+            planned_drain: item.planned_drain.map(Into::into),
+            drained_gpus: item.drained_gpus.into_iter().map(drained_gpu).collect(),
             degraded: Some(register.degraded).filter(|why| !why.is_empty()),
             unmet_needs: crate::unmet_needs::read(&register.unmet_needs),
             unavailable_since_ms: item.unavailable_since_ms,
@@ -212,6 +216,10 @@ impl StateBuilder {
         };
         // Nodes come before runs, whose shapes depend on this.
         self.state.unmet_needs.extend(node.unmet_needs.iter().cloned());
+        if let Some(timer) = node.planned_drain_timer() {
+            self.state.planned_drains.insert(id);
+            self.state.timers.set(timer);
+        }
         if let Some(timer) = node.reboot_timer() {
             self.state.timers.set(timer);
         }

@@ -146,6 +146,16 @@ fn node(id: NodeId, node: &Node) -> SnapshotNode {
         drain_until_ms: drain.and_then(|drain| drain.until_ms),
         drain_stops: drain.is_some_and(|drain| drain.stops),
         unavailable_since_ms: node.unavailable_since_ms,
+        planned_drain: node.planned_drain.clone().map(Into::into),
+        drained_gpus: node.drained_gpus.iter().map(drained_gpu).collect(),
+    }
+}
+
+fn drained_gpu((gpu, because): (&u32, &model::Cause)) -> proto::record::DrainGpu {
+    proto::record::DrainGpu {
+        gpu: *gpu,
+        because: Some(because.clone().into()),
+        ..Default::default()
     }
 }
 

@@ -91,10 +91,15 @@ impl DiskProbe {
 
 /// What is wrong with the disk that holds `dir`, if anything.
 fn probe(dir: &Path) -> Option<NodeFault> {
-    if DiskSpace::of(dir).is_some_and(|space| space.is_full()) {
+    let space = DiskSpace::of(dir);
+    if space.is_some_and(|space| space.is_full()) {
         return Some(FaultKind::DiskFull.into());
     }
+    let is_nearly_full = space.is_some_and(|space| space.is_nearly_full());
+    write_fault(dir).or_else(|| is_nearly_full.then(|| FaultKind::DiskNearlyFull.into()))
+}
 
+fn write_fault(dir: &Path) -> Option<NodeFault> {
     let file = File::options().write(true).custom_flags(libc::O_TMPFILE).open(dir);
     let error = file.and_then(|mut file| file.write_all(&[0])).err()?;
     match error.raw_os_error()? {

@@ -374,6 +374,7 @@ impl Caller {
     /// the caller could not have given it its user or its named secrets.
     pub(crate) fn require_rights_of(&self, job: &JobSpec, what: &str) -> Result<(), Refused> {
         self.require_run_as(&job.run_as, what)?;
+        self.require_rights_to_drained_nodes(job)?;
         match job.used_secrets().find(|secret| secret.owner != self.owner) {
             Some(secret) => self.require_role(
                 Role::Operator,
@@ -381,6 +382,14 @@ impl Caller {
             ),
             None => Ok(()),
         }
+    }
+
+    /// Denies a job that may run on a drained node to those who could not resume the node.
+    pub(crate) fn require_rights_to_drained_nodes(&self, job: &JobSpec) -> Result<(), Refused> {
+        if !job.allows_drained() {
+            return Ok(());
+        }
+        self.require_role(Role::Operator, "run a job on a drained node")
     }
 
     /// Denies starting `what` again if it runs as a user that the token does not allow.

@@ -56,6 +56,7 @@ fn complete(task: &mut job::Task) -> Result<(), proto::InvalidField> {
 /// Gives a job the user that the caller may choose, and refuses what only nodes may put into it.
 pub(crate) fn accept_job(caller: &Caller, job: &mut JobSpec) -> Result<(), Refused> {
     job.run_as = caller.resolve_run_as(&job.run_as)?;
+    caller.require_rights_to_drained_nodes(job)?;
     (job.source, job.narrowing) = Default::default();
     caller.narrow(job);
     job.set_alert_author(&Default::default());

@@ -40,11 +40,16 @@ impl Service {
         caller: &Caller,
         request: SubmitRequest,
     ) -> Result<SubmitResponse, Refused> {
-        if let Some(registered) = request.registered {
+        if request.registered.is_some() && request.aimed.is_some() {
+            return Err(invalid("aimed: cannot be given together with `registered`"));
+        }
+        let unaimed =
+            request.registered.map(|run| AimedRun { run: Some(run), ..Default::default() });
+        if let Some(aimed) = request.aimed.or(unaimed) {
             if request.job.is_some() {
                 return Err(invalid("job: cannot be given together with `registered`"));
             }
-            let started = self.start_job(caller, registered, &request.idempotency_key).await?;
+            let started = self.start_job(caller, aimed, &request.idempotency_key).await?;
             return Ok(submit_response(started));
         }
         caller.require_submitter_or_task("submit a job")?;

@@ -140,8 +140,17 @@ pub(super) async fn start(
     headers: HeaderMap,
     body: Body<StartJob>,
 ) -> Result<Response, Problem> {
-    let StartJob { params, not_before, start_delay_ms, hold, after, on, actor } =
-        body.validated()?;
+    let StartJob {
+        params,
+        not_before,
+        start_delay_ms,
+        hold,
+        after,
+        nodes,
+        allow_drained,
+        on,
+        actor,
+    } = body.validated()?;
     let alerts = on.into_spec().map_err(Problem::faults)?;
     let params =
         params.into_iter().map(|(name, value)| proto::job::Variable { name, value: value.into() });
@@ -157,9 +166,9 @@ pub(super) async fn start(
         after: after.into_iter().map(|after| (&model::After::from(after)).into()).collect(),
     };
     let request = api::SubmitRequest {
-        job: None,
-        registered: Some(registered),
+        aimed: Some(api::AimedRun { run: Some(registered), nodes, allow_drained }),
         idempotency_key: key(&headers)?,
+        ..api::SubmitRequest::default()
     };
     Ok(created(&rest.service.submit(&caller, request).await?))
 }

@@ -9,8 +9,8 @@ use futures::stream::unfold;
 use http::header::CONTENT_TYPE;
 use http::{Extensions, HeaderMap, StatusCode};
 use json::{
-    Cluster, ClusterAuthority, Down, Drain, GoingDown, Node, NodeDetail, Nodes, Remove, Removed,
-    Resume, Resumed, Version,
+    ChangeRequest, Cluster, ClusterAuthority, Down, Drain, GoingDown, Node, NodeDetail, Nodes,
+    PlanDrain, Remove, Removed, Resume, Resumed, Version,
 };
 use proto::api::{self, GetNodeRequest};
 use serde::Deserialize;
@@ -84,6 +84,78 @@ pub(super) async fn drain(
     Ok(Json(Node::from(&rest.service.drain_node(&caller, request).await?)))
 }
 
+/// Plan a drain of a node
+///
+/// Until it begins, the node takes only tasks that end before. It replaces a drain that is planned
+/// already, and resuming the node cancels it. Requires the role operator.
+#[utoipa::path(post, path = "/v1/nodes/{node}/plan-drain", tag = "nodes", operation_id = "plan_drain",
+    params(("node" = String, Path, description = "A node's id or name")),
+    request_body = PlanDrain,
+    responses((status = 200, description = "The node", body = Node)))]
+pub(super) async fn plan_drain(
+    State(rest): State<Rest>,
+    caller: Caller,
+    Path(id): Path<String>,
+    body: Body<PlanDrain>,
+) -> Result<Json<Node>, Problem> {
+    let PlanDrain { at, delay_ms, wait_ms, reason, actor } = body.validated()?;
+    let request = api::PlanDrainRequest {
+        id,
+        at_ms: at.map_or(0, |at| at.0),
+        delay_ms: delay_ms.unwrap_or_default(),
+        wait_ms,
+        reason: reason.unwrap_or_default(),
+        actor: actor.unwrap_or_default(),
+    };
+    Ok(Json(Node::from(&rest.service.plan_drain(&caller, request).await?)))
+}
+
+/// Drain one GPU of a node
+///
+/// No further task gets it, and those that have it continue. Requires the role operator.
+#[utoipa::path(post, path = "/v1/nodes/{node}/gpus/{gpu}/drain", tag = "nodes", operation_id = "drain_gpu",
+    params(("node" = String, Path, description = "A node's id or name"),
+        ("gpu" = u32, Path, description = "The number of the GPU")),
+    request_body = ChangeRequest,
+    responses((status = 200, description = "The node", body = Node)))]
+pub(super) async fn drain_gpu(
+    State(rest): State<Rest>,
+    caller: Caller,
+    Path(path): Path<(String, String)>,
+    body: Body<ChangeRequest>,
+) -> Result<Json<Node>, Problem> {
+    let request = gpu_request(path, body.validated()?)?;
+    Ok(Json(Node::from(&rest.service.drain_gpu(&caller, request).await?)))
+}
+
+/// Return a drained GPU to service
+///
+/// Requires the role operator.
+#[utoipa::path(post, path = "/v1/nodes/{node}/gpus/{gpu}/resume", tag = "nodes", operation_id = "resume_gpu",
+    params(("node" = String, Path, description = "A node's id or name"),
+        ("gpu" = u32, Path, description = "The number of the GPU")),
+    request_body = ChangeRequest,
+    responses((status = 200, description = "The node", body = Node)))]
+pub(super) async fn resume_gpu(
+    State(rest): State<Rest>,
+    caller: Caller,
+    Path(path): Path<(String, String)>,
+    body: Body<ChangeRequest>,
+) -> Result<Json<Node>, Problem> {
+    let request = api::DrainGpuRequest { resume: true, ..gpu_request(path, body.validated()?)? };
+    Ok(Json(Node::from(&rest.service.drain_gpu(&caller, request).await?)))
+}
+
+fn gpu_request(
+    path: (String, String),
+    change: ChangeRequest,
+) -> Result<api::DrainGpuRequest, Problem> {
+    let (id, gpu) = path;
+    let gpu = gpu.parse().map_err(|_| crate::reply::refusal::invalid("gpu: must be a number"))?;
+    let (reason, actor) = change.into_parts();
+    Ok(api::DrainGpuRequest { id, gpu, resume: false, reason, actor })
+}
+
 /// Add a processor or an ECS cluster as a node
 ///
 /// It has to answer. Requires the role admin.
@@ -102,7 +174,7 @@ pub(super) async fn add(
 
 /// Return a node to service
 ///
-/// Tasks that are already being stopped will still be stopped. Requires the role operator.
+/// It also cancels a planned drain. Tasks that are already being stopped will still be stopped. Requires the role operator.
 #[utoipa::path(post, path = "/v1/nodes/{node}/resume", tag = "nodes", operation_id = "resume_node",
     params(("node" = String, Path, description = "A node's id or name")),
     request_body = Resume,

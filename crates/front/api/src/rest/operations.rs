@@ -90,6 +90,7 @@ operations! {
         members::set_outlast, members::confirm_off, members::reset_time, members::verify,
         moves::move_elements,
         nodes::list, nodes::add, nodes::get, nodes::elements, nodes::drain, nodes::resume,
+        nodes::plan_drain, nodes::drain_gpu, nodes::resume_gpu,
         nodes::remove, nodes::down, nodes::cluster, nodes::authority, nodes::version,
         pools::list, pools::add, pools::remove,
         preview::get,

@@ -42,10 +42,14 @@ function paramField([name, given]) {
 }
 
 function Start({ id, version, definition }) {
-  const send = async (params, key) =>
-    go(["runs", (await post(["jobs", `${id}@${version}`, "runs"], { params }, { key })).run]);
+  // No parameter can have a name with a space.
+  const send = async ({ "on nodes": names, ...params }, key) => {
+    const nodes = names.split(/[\s,]+/).filter(Boolean);
+    go(["runs", (await post(["jobs", `${id}@${version}`, "runs"], { params, nodes }, { key })).run]);
+  };
   return html`<${Action} label="Run" title=${`Run ${id}@${version}`} send=${send} hasReason=${false}>
     ${Object.entries(definition.params ?? {}).map(paramField)}
+    <${Field} label="Only on nodes" name="on nodes" wide hint="Optional: some of the nodes that the job allows, with commas." />
   <//>`;
 }
 

@@ -19,21 +19,29 @@ const COLUMNS = [
   ["For", ({ attempts }) => html`<${Took} from=${attempts.at(-1)?.started_at} />`, "tight number"],
 ];
 
-function Actions({ node: { name, drain }, elements }) {
+function Actions({ node: { name, drain, planned_drain }, elements }) {
+  const resume = (values) => post(["nodes", name, "resume"], values);
   if (drain) {
-    return html`<${Action} label="Resume" title=${`Return ${name} to service?`} send=${(values) => post(["nodes", name, "resume"], values)} />`;
+    return html`<${Action} label="Resume" title=${`Return ${name} to service?`} send=${resume}>
+      ${planned_drain && html`<p>This also cancels its planned drain.</p>`}
+    <//>`;
   }
-  const send = async ({ wait, reason }) =>
-    post(["nodes", name, "drain"], { reason, wait_ms: wait ? parseDuration(wait) : null });
+  const send = async ({ delay, wait, reason }) => {
+    const body = { reason, wait_ms: wait ? parseDuration(wait) : null };
+    if (delay) await post(["nodes", name, "plan-drain"], { ...body, delay_ms: parseDuration(delay) });
+    else await post(["nodes", name, "drain"], body);
+  };
   const ids =
     elements
       .slice(0, 5)
       .map(({ id }) => id)
       .join(", ") + (elements.length > 5 ? ", …" : "");
-  return html`<${Action} label="Drain" title=${`Drain ${name}?`} send=${send} isHarmful>
+  return html`${planned_drain && html`<${Action} label="Cancel planned drain" title=${`Cancel the planned drain of ${name}?`} send=${resume} />`}
+  <${Action} label="Drain" title=${`Drain ${name}?`} send=${send} isHarmful>
     <p>It takes no new tasks. ${elements.length ? `In the way: ${count(elements.length, "element")} (${ids}).` : "Nothing is in the way."}</p>
     <${Field} label="Wait for its tasks" name="wait" defaultValue="1h" wide
       hint="What still runs then is stopped, and runs again elsewhere. Leave it empty to wait without a limit." />
+    <${Field} label="Begin in" name="delay" wide hint="Optional, such as 2d. Until then it takes only tasks that end before." />
   <//>`;
 }
 
@@ -48,6 +56,7 @@ function Body({ node, elements, reservation }) {
     Reason: node.reason && html`<${Message} text=${node.reason} />`,
     "Drained by": drain && printable(cause(drain.because)),
     "Tasks are stopped": drain?.until_at && elements.length > 0 && html`<${Ago} at=${drain.until_at} />`,
+    "Drain begins": node.planned_drain && html`<${Ago} at=${node.planned_drain.at} />`,
     Vote: drain?.gives_vote && "is being handed over",
     Data: drain?.gives_data
       ? "is being handed over"

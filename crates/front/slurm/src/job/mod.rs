@@ -261,7 +261,7 @@ pub(crate) async fn submit(client: &mut Client, job: &JobSpec) -> Result<u64, Fa
     check(job)?;
     let idempotency_key = format!("slurm-{}", uuid::Uuid::new_v4());
     let request =
-        SubmitRequest { job: Some(proto::encode_job(job)), idempotency_key, registered: None };
+        SubmitRequest { job: Some(proto::encode_job(job)), idempotency_key, ..Default::default() };
     let submit = async |client: &mut Client| client.rpc.submit(request.clone()).await;
     let answer = call(client, "submit the job", submit).await.map_err(with_flags)?.into_inner();
 

@@ -194,7 +194,7 @@ fn selection(
     }
 
     let prefer = labels("--prefer", flags.prefer.as_deref())?;
-    Ok((NodeSelection { constraints, prefer, names }, named))
+    Ok((NodeSelection { constraints, prefer, names, allow_drained: false }, named))
 }
 
 /// The names in `--exclude`: those of the cluster's nodes, and the unknown ones.

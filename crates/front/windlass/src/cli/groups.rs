@@ -54,7 +54,7 @@ const RUN_FLAGS: [(&str, &str); 12] = [
     ),
     (
         "Resources and nodes",
-        "cpus gpus memory reserve lock priority preemptible constraint prefer on placement when-full",
+        "cpus gpus memory reserve lock priority preemptible constraint prefer on allow-drained placement when-full",
     ),
     (
         "Timeouts and retries",

@@ -155,3 +155,22 @@ fn errors_about_nodes_suggest_alternatives() {
     hint: use `-y` to disconnect the node or, if it is not connected, to confirm that its machine is off
     ");
 }
+
+#[test]
+fn a_drained_gpu_is_shown_and_explained() {
+    let node = Home::new().up_with(&["--resource", "gpu=2"]);
+    let drain = node.windlass(&["node", "drain", "alpha", "--gpu", "0", "--reason", "fan"]);
+    assert_eq!(drain.stdout(), "GPU 0 of alpha is drained\n");
+    let one = node.windlass(&["run", "--gpus", "1", "--", "printenv", "CUDA_VISIBLE_DEVICES"]);
+    assert_eq!(one.stdout(), "1\n", "{one}");
+
+    node.windlass(&["run", "-d", "--gpus", "2", "--", "true"]);
+    for shown in [["why", "2"], ["node", "ls"]].map(|words| node.windlass(&words).stdout()) {
+        assert!(shown.contains("GPU 0 is drained by user:ann: fan"), "{shown}");
+    }
+    let unknown = node.windlass(&["node", "drain", "alpha", "--gpu", "2"]).to_string();
+    assert!(unknown.contains("has no GPU 2; it has 0, 1"), "{unknown}");
+
+    node.windlass(&["node", "resume", "alpha", "--gpu", "0"]);
+    assert!(node.windlass(&["wait", "2"]).0.status.success());
+}

@@ -141,6 +141,25 @@ fn output_is_readable_while_another_file_fills_the_disk() {
 }
 
 #[test]
+fn a_pinned_task_frees_a_disk_that_is_nearly_full() {
+    let (disk, node) = node();
+    let old_log = node.home().path().join("data/old.log");
+    let file = std::fs::File::create(&old_log).unwrap();
+    let flags = rustix::fs::FallocateFlags::empty();
+    rustix::fs::fallocate(&file, flags, 0, free(&node) - (7 << 20)).unwrap();
+    drop(file);
+
+    let listed = node.windlass(&["run", "--on", "alpha", "--", "ls", old_log.to_str().unwrap()]);
+    assert!(listed.stdout().ends_with("old.log\n"), "{listed}");
+    node.until(&["node", "ls", "--json"], |nodes| nodes.to_string().contains("is nearly full"));
+    assert!(!takes_work(&node));
+
+    run(&node, &["--on", "alpha", "--", "rm", old_log.to_str().unwrap()]);
+    until("there is room again", || takes_work(&node));
+    end((disk, node));
+}
+
+#[test]
 fn a_disk_without_a_limit_is_not_full() {
     let home = Home::new();
     let disk = Mount::unlimited(&home.path().join("data"));

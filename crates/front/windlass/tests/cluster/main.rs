@@ -25,6 +25,7 @@ mod join_settings;
 mod key_rotation;
 mod leader_change;
 mod local_copies;
+mod maintenance;
 mod metrics;
 mod on_etcd;
 mod outages;

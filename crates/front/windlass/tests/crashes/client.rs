@@ -80,7 +80,7 @@ impl RetryingClient {
         let request = SubmitRequest {
             job: Some(job.encode_to_vec().into()),
             idempotency_key: key.to_owned(),
-            registered: None,
+            ..SubmitRequest::default()
         };
         let submit = |mut rpc: Rpc| {
             let request = request.clone();

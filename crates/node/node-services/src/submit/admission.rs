@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use model::job::Fault;
 use model::job::limits::JOB_BYTES_MAX;
-use model::{JobSpec, NodeId, Refused};
+use model::{JobSpec, NodeId, Refused, TaskSpec};
 use prost::Message;
 use proto::record::SubmitJob;
 use query::View;
@@ -18,6 +18,8 @@ use node_cluster::health::HealthReport;
 
 /// Maximum size of what a rerun carries over, which is part of one record.
 const RERUN_BYTES_MAX: usize = 6 << 20;
+/// Maximum size of a job that is accepted although a disk is nearly full.
+const CLEAN_UP_BYTES_MAX: usize = 64 << 10;
 /// Retry delays sent to the client: when runs have to finish first, and when an operator has to
 /// free disk space.
 const QUEUE_RETRY: Duration = Duration::from_secs(5);
@@ -55,7 +57,11 @@ impl Admission<'_> {
             return Err(Refused::InvalidJob(vec![Fault { field: "job".to_owned(), problem }]));
         }
 
-        self.check_space(view)?;
+        if is_clean_up(spec, bytes) && !self.disk.is_full() {
+            self.check_history()?;
+        } else {
+            self.check_space(view)?;
+        }
         if let Some(why) = view.state.runs().refuses(&spec.owner, bytes as u64) {
             return Err(Refused::Overloaded { why, retry_after: QUEUE_RETRY });
         }
@@ -80,11 +86,23 @@ impl Admission<'_> {
             );
             return Err(Refused::NoSpace { why, retry_after: SPACE_RETRY });
         }
+        self.check_history()
+    }
+
+    fn check_history(&self) -> Result<(), Refused> {
         if let Some(why) = &*self.history_writer.write_error().borrow() {
             return Err(Refused::NoSpace { why: why.clone(), retry_after: SPACE_RETRY });
         }
         Ok(())
     }
+}
+
+/// Whether a job could be what frees a disk, and takes so little space itself that the reserve can spare it.
+fn is_clean_up(job: &JobSpec, bytes: usize) -> bool {
+    let is_small = |task: &TaskSpec| {
+        task.may_use_disk_reserve() && (task.array.is_none() || task.each_node.is_some())
+    };
+    bytes <= CLEAN_UP_BYTES_MAX && job.tasks.iter().all(is_small)
 }
 
 /// Node names for an error message.

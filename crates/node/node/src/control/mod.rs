@@ -288,6 +288,7 @@ impl Task {
             }
             Input::Close => Event::Close,
             Input::AwaitLists(lists) => Event::AwaitLists(lists),
+            Input::SaveDiskSpace(saves) => Event::SaveDiskSpace(saves),
             Input::PausePlacement(hold) => Event::PausePlacement(hold),
             Input::ProposeFailed { number, retry } => Event::ProposeFailed { number, retry },
             Input::Planned(plan) => Event::Planned(plan),

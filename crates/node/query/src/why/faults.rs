@@ -20,13 +20,14 @@ pub(super) fn unmet_need(view: &View, name: &str, node: &Node, task: &TaskSpec) 
     ))
 }
 
-/// Continues a text about a lack of GPUs with those that have a fault. Empty if none has.
+/// Continues a text about a lack of GPUs with those that have a fault or are drained. Empty if there are none.
 pub(super) fn of_gpus(view: &View, node: &Node) -> String {
     let describe = |fault: &NodeFault| match fault.unfit_for {
         UnfitFor::Gpu(number) => Some(format!("; it does not offer GPU {number}: {fault}")),
         _ => None,
     };
-    faults(view, node).filter_map(describe).collect()
+    let drained = crate::nodes::drained_gpu_texts(node).map(|text| format!("; {text}"));
+    faults(view, node).filter_map(describe).chain(drained).collect()
 }
 
 fn faults<'a>(view: &'a View, node: &Node) -> impl Iterator<Item = &'a NodeFault> + use<'a> {

@@ -21,6 +21,7 @@ mod obstacles;
 mod overdue;
 mod parents;
 mod placed;
+mod planned_drain;
 mod pools;
 mod queue_position;
 mod sharing;

@@ -118,10 +118,13 @@ impl Context<'_> {
             return Some((self.misfit(name, node, task, misfit), None));
         }
 
-        if let Some(reason) = self.takes_no_work(name, node) {
+        if let Some(reason) = self.takes_no_work(name, node, task) {
             return Some((reason, None));
         }
         if let Some(reason) = super::faults::unmet_need(self.view, name, node, task) {
+            return Some((reason, None));
+        }
+        if let Some(reason) = super::planned_drain::in_the_way(self, name, node, task) {
             return Some((reason, None));
         }
         if let Some(reason) = super::failing_nodes::avoided(self, name, node, task) {
@@ -142,6 +145,11 @@ impl Context<'_> {
         let mut reason = self.misfit(name, node, task, misfit);
         if lacks_gpus {
             reason.text.push_str(&super::faults::of_gpus(self.view, node));
+            if let Some(gpu) = node.drained_gpus.keys().next() {
+                reason.change.push_str(&format!(
+                    "; `windlass node resume {name} --gpu {gpu}` returns that GPU to service"
+                ));
+            }
         }
         if hides_disk {
             let (text, cure) = disk(limits.free_disk_percent, task.placement.headroom_percent);
@@ -179,10 +187,12 @@ impl Context<'_> {
         }
     }
 
-    /// The reason for a node that takes no task at all.
-    fn takes_no_work(&self, name: &str, node: &Node) -> Option<Reason> {
+    /// The reason for a node that takes no task at all, or none but those that its drain spares.
+    fn takes_no_work(&self, name: &str, node: &Node, task: &TaskSpec) -> Option<Reason> {
         let id = node.id;
-        if let Some(drain) = &node.drain {
+        if let Some(drain) = &node.drain
+            && !node.drain_spares(task)
+        {
             let silent = if self.view.is_ready(id) { "" } else { ", and does not answer" };
             let text = format!(
                 "node {name} takes no work: it is {}{silent}",
@@ -477,7 +487,11 @@ fn too_few(name: &str, node: &Node, task: &TaskSpec, resource: &str) -> Reason {
 fn in_use(name: &str, node: &Node, task: &TaskSpec, resource: &str) -> Reason {
     let wants = task.counted.get(resource);
     let all = node.counted.get(resource);
-    let free = all.saturating_sub(node.offered_in_use().get(resource));
+    let mut free = all.saturating_sub(node.offered_in_use().get(resource));
+    if resource == gpus::NAME {
+        let usable = node.gpus().usable_for(0);
+        free = usable.map(|at| gpus::WHOLE.saturating_sub(node.gpus_in_use.used(at))).sum();
+    }
     let split = if free >= wants { ", but split across several devices" } else { "" };
     let [wants, free, all] = [wants, free, all].map(|amount| shown_amount(resource, amount));
     let resource = shown_name(resource);

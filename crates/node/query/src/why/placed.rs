@@ -404,7 +404,10 @@ fn runs(
         }
     }
 
-    if let Some(drain) = context.view.state.node(live.node).and_then(|node| node.drain.as_ref()) {
+    if let Some(node) = context.view.state.node(live.node)
+        && let Some(drain) = &node.drain
+        && !node.drain_spares(context.spec(task))
+    {
         description.push_str(&format!("; the node is {}", describe_drain(&drain.because)));
         if let Some(at_ms) = drain.until_ms {
             let left = since(context.conditions.now_ms, at_ms);

@@ -395,7 +395,9 @@ impl Context<'_> {
         if let Some(disk) = &self.conditions.full_disk {
             reasons.push(Reason::new(
                 ReasonCode::DiskReserve,
-                format!("nothing is placed because the disk of `{disk}` is nearly full"),
+                format!(
+                    "the disk of `{disk}` is nearly full, so at most tasks without files that name one node are placed"
+                ),
                 format!(
                     "free some space on the disk of `{disk}`, or `windlass purge` finished runs"
                 ),

@@ -84,7 +84,7 @@ impl Faults {
     }
 
     pub(super) fn requirements(&mut self, task: &TaskSpec) {
-        let NodeSelection { constraints, prefer, names } = &*task.nodes;
+        let NodeSelection { constraints, prefer, names, allow_drained } = &*task.nodes;
         for (name, count) in
             [("nodes.constraints", constraints.len()), ("nodes.prefer", prefer.len())]
         {
@@ -99,6 +99,11 @@ impl Faults {
         let short = names.iter().all(|name| is_short(name) && !name.contains(char::is_control))
             && constraints.iter().chain(prefer).all(|one| is_short(&one.to_string()));
         self.check(short, "nodes", "must have entries of 1 to 200 bytes");
+        self.check(
+            !allow_drained || !names.is_empty() || task.each_node.is_some(),
+            "nodes.allow_drained",
+            "is only for a task that names its nodes, or runs on each node",
+        );
 
         let few = task.counted.iter().count() <= limits::COUNTED_MAX;
         self.check(few, "resources.counted", "has more than 16 resources");

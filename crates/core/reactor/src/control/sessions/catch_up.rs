@@ -35,7 +35,8 @@ pub(super) fn send(
         }
 
         let spec = &run.spec.tasks[at.task as usize];
-        let returns_unstarted = node.drain.is_some() || node.is_degraded_for(spec);
+        let returns_unstarted =
+            (node.drain.is_some() && !node.drain_spares(spec)) || node.is_degraded_for(spec);
         match &live.stop {
             Some((cause, _)) => _ = stops.insert((*cause, attempt)),
             None if returns_unstarted && live.started_us == 0 => unstarted.push(attempt),

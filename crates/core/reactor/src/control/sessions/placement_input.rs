@@ -84,6 +84,7 @@ impl Session {
                 .hello
                 .load
                 .and_then(|load| Load::from(load).free_disk_percent()),
+            ..NodeLimits::default()
         }
     }
 

@@ -70,12 +70,14 @@ impl<'a> Candidates<'a> {
     ) -> Candidates<'a> {
         let now_ms = input.now_ms.max(state.time_ms());
         let node_count = (nodes.ids.len() as u64).max(1);
+        let replan = ReplanTimer::new(now_ms);
+        replan.request_before_planned_drains(state);
         Candidates {
             nodes,
             state,
             now_ms,
             reserved: ReservedNodes::default(),
-            replan: ReplanTimer::new(now_ms),
+            replan,
             planned: BTreeMap::new(),
             running: RefCell::default(),
             waiting_elements: state.waiting(),

@@ -33,6 +33,25 @@ impl ReplanTimer {
         self.due_ms.set(Some(earliest_ms));
     }
 
+    /// Requests a new plan for the time at which a task with a reservation would no longer end before a
+    /// planned drain. The reservation then stops holding up shorter tasks on that node.
+    pub(crate) fn request_before_planned_drains(&self, state: &state_machine::State) {
+        if state.planned_drains().next().is_none() {
+            return;
+        }
+        for reservation in state.sharing().reservations() {
+            let Some(run) = state.run(reservation.task.0) else { continue };
+            let needed_ms = state.shape(&run, reservation.task).time_needed_ms();
+            let nodes = reservation.nodes.iter().filter_map(|id| state.node(*id));
+            for drain in nodes.filter_map(|node| node.planned_drain.as_ref()) {
+                let last_start_ms = drain.at_ms.saturating_sub(needed_ms);
+                if last_start_ms >= self.now_ms {
+                    self.request_at(last_start_ms + 1);
+                }
+            }
+        }
+    }
+
     /// Requests a new plan for the time at which a task with this `run_time` might qualify as
     /// backfill. If there is no such time, no plan is requested. Call this after `window` has
     /// refused the task.

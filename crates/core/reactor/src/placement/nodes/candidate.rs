@@ -78,7 +78,13 @@ impl NodeKind {
 
 impl Candidate {
     /// Reloads the node from the state and the input, discarding the changes of the previous plan.
-    pub(super) fn reset(&mut self, id: NodeId, node: &Arc<Node>, availability: NodeAvailability) {
+    pub(super) fn reset(
+        &mut self,
+        id: NodeId,
+        node: &Arc<Node>,
+        availability: NodeAvailability,
+        now_ms: u64,
+    ) {
         self.id = id;
         self.node = node.clone();
         self.taken = Taken::of(node);
@@ -87,7 +93,11 @@ impl Candidate {
         self.is_connected = true;
         self.has_offer = availability.has_offer;
         self.prefetch_limit = availability.prefetched;
-        self.limits = availability.limits;
+        self.limits = NodeLimits {
+            is_drained: node.drain.is_some(),
+            time_left_ms: node.time_left_ms(now_ms),
+            ..availability.limits
+        };
 
         self.has_prefetch_share = false;
         self.picks.clear();

@@ -32,6 +32,10 @@ pub(crate) struct NodeIndex {
     overflow_count: usize,
     /// The names of the pools at the last plan.
     pools: Vec<String>,
+    /// Whether drained nodes are candidates too. They are only while a queued task may run on one.
+    has_drained: bool,
+    /// The time of the current plan, in Unix milliseconds.
+    now_ms: u64,
     /// The total CPUs, memory and GPUs of the nodes that accept work.
     total_capacity: [u128; 3],
     /// The connected nodes that accept work. A removed node leaves a placeholder, listed in `vacant`.
@@ -64,11 +68,14 @@ impl NodeIndex {
     /// Brings the index up to date for a new plan. Returns the number of nodes that were reloaded.
     pub(crate) fn sync(&mut self, state: &State, input: &PlacementInput) -> usize {
         // Adding or removing a pool can change which nodes are pool machines, so rebuild the index.
-        if !state.pools().iter().map(|pool| &pool.spec.name).eq(&self.pools) {
+        let has_drained = state.queue().has_task_for_drained_nodes();
+        let has_same_pools = state.pools().iter().map(|pool| &pool.spec.name).eq(&self.pools);
+        if !has_same_pools || has_drained != self.has_drained {
             let pools = state.pools().iter().map(|pool| pool.spec.name.clone()).collect();
-            *self = NodeIndex { pools, ..NodeIndex::default() };
+            *self = NodeIndex { pools, has_drained, ..NodeIndex::default() };
         }
         self.plan_number += 1;
+        self.now_ms = input.now_ms.max(state.time_ms());
 
         let changed = self.collect_changes(state, input);
         let mut has_membership_changed = false;
@@ -79,7 +86,7 @@ impl NodeIndex {
             self.ids = self.slots.iter().map(|(id, slot)| (*id, *slot)).collect();
         }
 
-        debug_assert!(self.ids.len() <= self.eligible_count, "every candidate accepts work");
+        debug_assert!(self.open_count() <= self.eligible_count, "every candidate accepts work");
         debug_assert_eq!(
             self.ids.len() + self.vacant.len(),
             self.candidates.len(),
@@ -106,6 +113,8 @@ impl NodeIndex {
 
         let previous = std::mem::replace(&mut self.input_nodes, input.nodes.clone());
         changed.extend(previous.diff(&input.nodes).map(diff_parts).map(|(id, ..)| id));
+        // Their time left changes with each plan.
+        changed.extend(state.planned_drains());
 
         changed.sort_unstable();
         changed.dedup();
@@ -151,8 +160,9 @@ impl NodeIndex {
 
         let slot = self.insert(id);
         let availability = NodeAvailability { has_offer: true, ..Default::default() };
+        let now_ms = self.now_ms;
         self.change(slot, |candidate| {
-            candidate.reset(id, template, availability);
+            candidate.reset(id, template, availability, now_ms);
             candidate.is_pool_machine = true;
         });
         self.ids.push((id, slot));
@@ -161,7 +171,15 @@ impl NodeIndex {
 
     /// Whether every node that accepts work is connected.
     pub(crate) fn all_connected(&self) -> bool {
-        self.eligible_count == self.slots.len()
+        self.eligible_count == self.open_count()
+    }
+
+    /// The number of candidates that are not drained.
+    fn open_count(&self) -> usize {
+        if !self.has_drained {
+            return self.slots.len();
+        }
+        self.slots.values().filter(|slot| self.candidates[**slot].node.drain.is_none()).count()
     }
 
     /// Whether work that fits nowhere else may overflow to cloud nodes. A disconnected node may
@@ -191,13 +209,16 @@ impl NodeIndex {
     /// Reloads a node from the state and the placement input. Returns true if the node has entered
     /// or left the index.
     fn refresh(&mut self, id: NodeId) -> bool {
-        let node = self.state_nodes.get(&id).filter(|node| node.takes_work()).cloned();
+        let is_candidate =
+            |node: &&Arc<Node>| node.takes_work() || (self.has_drained && node.is_only_drained());
+        let node = self.state_nodes.get(&id).filter(is_candidate).cloned();
+        let now_ms = self.now_ms;
         let availability = self.input_nodes.get(&id).copied();
 
         match (node.zip(availability), self.slot(id)) {
             (Some((node, availability)), known_slot) => {
                 let slot = known_slot.unwrap_or_else(|| self.insert(id));
-                self.change(slot, |candidate| candidate.reset(id, &node, availability));
+                self.change(slot, |candidate| candidate.reset(id, &node, availability, now_ms));
                 let pool = node.labels.get(model::pool::LABEL);
                 self.candidates[slot].is_pool_machine =
                     pool.is_some_and(|pool| self.pools.contains(pool));

@@ -278,7 +278,7 @@ impl<'a> Draft<'a> {
             return true;
         }
 
-        self.parallel_left(run_id) < entry.shape.at_once() || self.awaits_list(entry.task)
+        self.parallel_left(run_id) < entry.shape.at_once() || self.is_held_back(entry.task)
     }
 
     /// Returns how many more of the task's queued elements may be placed within the parallel limits
@@ -373,13 +373,13 @@ impl<'a> Draft<'a> {
         left
     }
 
-    fn awaits_list(&self, task: QueuedTask) -> bool {
-        if self.input.awaited_lists.is_empty() {
+    fn is_held_back(&self, task: QueuedTask) -> bool {
+        if self.input.awaited_lists.is_empty() && !self.input.saves_disk_space {
             return false;
         }
         let (run_id, position) = task;
         let run = self.state.run(run_id);
-        run.is_some_and(|run| self.input.awaits_list(&run.spec.tasks[position as usize]))
+        run.is_some_and(|run| self.input.holds_back(&run.spec.tasks[position as usize]))
     }
 
     /// Returns the state of the task's elements, or `None` if its run is still stored in encoded

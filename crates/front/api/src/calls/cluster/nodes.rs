@@ -61,6 +61,28 @@ impl Service {
             .node_status(self.handle_for(caller).maintenance().drain(&id, wait_ms, cause).await?))
     }
 
+    pub(crate) async fn plan_drain(
+        &self,
+        caller: &Caller,
+        request: PlanDrainRequest,
+    ) -> Result<NodeStatus, Refused> {
+        caller.require_role(Role::Operator, "drain a node")?;
+        let cause = caller.cause(&request.actor, request.reason.clone())?;
+        let node = self.handle_for(caller).maintenance().plan_drain(&request, cause).await?;
+        Ok(self.node_status(node))
+    }
+
+    pub(crate) async fn drain_gpu(
+        &self,
+        caller: &Caller,
+        request: DrainGpuRequest,
+    ) -> Result<NodeStatus, Refused> {
+        caller.require_role(Role::Operator, "drain or resume a GPU")?;
+        let cause = caller.cause(&request.actor, request.reason.clone())?;
+        let node = self.handle_for(caller).maintenance().drain_gpu(&request, cause).await?;
+        Ok(self.node_status(node))
+    }
+
     pub(crate) async fn resume_node(
         &self,
         caller: &Caller,
@@ -69,8 +91,8 @@ impl Service {
         let ResumeNodeRequest { id, reason, actor } = request;
         caller.require_role(Role::Operator, "take a node back into work")?;
         let cause = caller.cause(&actor, reason)?;
-        let (node, was_drained) = self.handle_for(caller).maintenance().resume(&id, cause).await?;
-        Ok(ResumeNodeResponse { node: Some(self.node_status(node)), was_drained })
+        let resumed = self.handle_for(caller).maintenance().resume(&id, cause).await?;
+        Ok(ResumeNodeResponse { node: resumed.node.map(|node| self.node_status(node)), ..resumed })
     }
 
     pub(crate) async fn remove_node(

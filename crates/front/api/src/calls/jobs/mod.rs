@@ -10,6 +10,7 @@ mod schedules;
 mod secrets;
 mod triggers;
 
+use model::job::Aim;
 use model::job::alerts::{Alert, AlertAuthor};
 use model::{JobDefinition, JobGraph, JobId, JobSpec, Role, Sight, Source};
 use node_services::query::Outline;
@@ -25,6 +26,7 @@ use crate::calls::{Service, page_limit};
 use crate::reply::refusal::invalid;
 
 pub(crate) use decode::check_size;
+pub(crate) use rights::aim;
 
 impl Service {
     pub(crate) async fn apply_jobs(
@@ -156,9 +158,15 @@ impl Service {
     pub(crate) async fn start_job(
         &self,
         caller: &Caller,
-        request: RegisteredRun,
+        aimed: AimedRun,
         key: &str,
     ) -> Result<node_services::Submitted, Refused> {
+        let request = aimed.run.clone().ok_or_else(|| invalid("run: is missing"))?;
+        let aim = Aim { nodes: aimed.nodes.clone(), allow_drained: aimed.allow_drained };
+        // Without an aim, a repeated request is recognized by the nodes of all versions.
+        let payload =
+            if aim == Aim::default() { request.encode_to_vec() } else { aimed.encode_to_vec() };
+
         let actor = caller.resolve_actor(&request.actor)?;
         let owner = caller.owner_acting_as(&actor);
         let (id, version) = JobId::parse_with_version(&request.job).map_err(invalid)?;
@@ -195,6 +203,7 @@ impl Service {
         job.source = Some(Box::new(Source { version: found.version.number, ..Source::default() }));
         job.owner = owner;
         job.actor = actor;
+        rights::aim(caller, &view, &mut job, &aim)?;
 
         let links = proto::job::JobGraph { after: request.after.clone(), ..Default::default() };
         let after = JobGraph::try_from(links).map_err(invalid)?.after;
@@ -209,10 +218,7 @@ impl Service {
         }
         .into();
 
-        self.handle_for(caller)
-            .submissions()
-            .submit_registered(job, key, &request.encode_to_vec())
-            .await
+        self.handle_for(caller).submissions().submit_registered(job, key, &payload).await
     }
 
     /// A registered job with these parameters, if the caller may start it. Its alerts are its author's.
@@ -233,6 +239,7 @@ impl Service {
                 job.named_secrets(),
             )?;
         }
+        caller.require_rights_to_drained_nodes(&job)?;
         job.set_alert_author(&found.version.alert_author(&found.job.owner));
         caller.narrow(&mut job);
         Ok(job)

@@ -4,9 +4,9 @@
 //! applied. The job that an alert starts may change afterwards, so the machine checks that again.
 
 use model::definition::AlertTarget;
-use model::job::Fault;
-use model::job::limits::FAULTS_MAX;
-use model::{Hinted, JobDefinition, JobSpec, Narrowing, SecretRef, Sight};
+use model::job::limits::{FAULTS_MAX, NAMED_NODES_MAX};
+use model::job::{Aim, Fault};
+use model::{Hinted, JobDefinition, JobSpec, Narrowing, Role, SecretRef, Sight};
 use node_services::query::jobs::FoundJob;
 use node_services::{JobToApply, Refused, View};
 use proto::api::RegisteredRun;
@@ -127,7 +127,7 @@ pub(super) fn instance_as_it_is(
     if has_options {
         return Err(Refused::Forbidden(Hinted::new(
             format!("{who} may start `{id}` only now and as it is"),
-            "give it nothing but parameters",
+            "give it nothing but parameters and nodes",
         )));
     }
     if !view.state.is_authorized(&found.version) {
@@ -142,6 +142,31 @@ pub(super) fn instance_as_it_is(
     job.set_alert_author(&found.version.alert_author(&found.job.owner));
     job.narrowing = Narrowing { is_only_jobs: true, ..caller.narrowing.clone() }.into();
     Ok(job)
+}
+
+/// Aims a run of a registered job at nodes on which the job could run anyway.
+pub(crate) fn aim(
+    caller: &Caller,
+    view: &View,
+    job: &mut JobSpec,
+    aim: &Aim,
+) -> Result<(), Refused> {
+    if aim.allow_drained {
+        caller.require_role(Role::Operator, "run a job on a drained node")?;
+    }
+    if aim.nodes.len() > NAMED_NODES_MAX {
+        return Err(Refused::invalid("nodes: has more than 1,024 entries"));
+    }
+    for name in &aim.nodes {
+        view.state.check_aim(job, name).map_err(|why| {
+            Refused::Invalid(Hinted::new(
+                format!("`{}` cannot be aimed at that node: {why}", job.name),
+                "`windlass node ls` lists the nodes, and `windlass job show` those of the job",
+            ))
+        })?;
+    }
+    job.aim(aim);
+    Ok(())
 }
 
 /// Checks that the caller may start a registered job with parameters of its choice.

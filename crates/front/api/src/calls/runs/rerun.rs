@@ -95,6 +95,7 @@ impl Service {
         if job.run_as.is_empty() {
             job.run_as.clone_from(&old.run_as);
         }
+        job.aim(&aim_of(old));
         convert::accept_job(caller, &mut job)?;
         self.authorize_run(caller, &mut job).await.map(|()| job)
     }
@@ -121,8 +122,16 @@ impl Service {
         let at_ms = if source.tick_ms > 0 { source.tick_ms } else { system::now_ms() };
         let mut job = self.instance(caller, &found, &params, at_ms).await?;
         job.source = Some(Box::new(Source { version: found.version.number, ..source.clone() }));
+        let view = self.handle.state().view().await?;
+        crate::calls::jobs::aim(caller, &view, &mut job, &aim_of(old))?;
         Ok(JobSpec { owner: old.owner.clone(), ..job })
     }
+}
+
+/// A rerun with another job stays on the nodes that the run was aimed at.
+fn aim_of(run: &JobSpec) -> model::job::Aim {
+    let nodes = run.source.as_ref().map(|source| source.nodes.clone()).unwrap_or_default();
+    model::job::Aim { nodes, allow_drained: false }
 }
 
 /// Gives each upload its new content, in all tasks that have it.

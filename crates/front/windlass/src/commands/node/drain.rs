@@ -4,9 +4,9 @@
 use std::time::{Duration, Instant};
 
 use client::retry::Retry;
-use client::{Client, Target};
+use client::{Client, StartTime, Target};
 use model::text;
-use proto::api::{DrainNodeRequest, GetNodeRequest, NodeStatus};
+use proto::api::{DrainGpuRequest, DrainNodeRequest, GetNodeRequest, NodeStatus, PlanDrainRequest};
 
 use super::remaining::RemainingTasks;
 use super::unforwarded;
@@ -16,6 +16,8 @@ use crate::show::progress::Progress;
 use crate::show::table::printable;
 use crate::user;
 
+/// The default deadline of a drain that begins at once.
+const DEADLINE_MS: u64 = 3_600_000;
 /// How often the node is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long to wait for another control node to take over the vote or leadership.
@@ -28,6 +30,8 @@ Examples:
   windlass node drain alpha --reason 'new kernel'
   windlass node drain alpha --deadline 10m
   windlass node drain alpha --deadline 0s -d
+  windlass node drain alpha --at 2d --reason 'new kernel'
+  windlass node drain alpha --gpu 2 --reason 'its fan is broken'
 
 Nothing more is placed on the node. A control node first hands over its vote and
 the leadership, if others can take them. Tasks that have not started yet return
@@ -40,7 +44,11 @@ not run again.
 The node stays drained, even after a restart, until `windlass node resume`. This
 command waits until the node is empty and a control node has copies of its
 output, files and history, and lists what is left. If you interrupt it, the
-drain continues. A second drain replaces the deadline and the reason.";
+drain continues. A second drain replaces the deadline and the reason.
+
+With `--at`, the drain begins at that time, and stops what still runs then. Until
+then the node takes only tasks that end before: by their timeout, or without one
+by twice their last run time.";
 
 #[derive(clap::Args, Debug)]
 #[command(after_long_help = EXAMPLES)]
@@ -48,13 +56,18 @@ pub(super) struct Args {
     /// Name or id of the node
     #[arg(add = clap_complete::ArgValueCandidates::new(crate::complete::nodes))]
     name: String,
-    /// Stop tasks after TIME (`0s`: at once)
+    /// Stop tasks after TIME (default: 1h, and 0s with `--at`)
     #[arg(long, value_name = "TIME", value_parser = text::parse_duration_ms)]
-    #[arg(default_value = "1h")]
-    deadline: u64,
+    deadline: Option<u64>,
     /// Let running tasks continue as long as they take
     #[arg(long, conflicts_with = "deadline")]
     no_deadline: bool,
+    /// Begin at TIME: `2026-12-24T18:00` in UTC, or `2h` from now
+    #[arg(long, value_name = "TIME", value_parser = crate::commands::run::after::not_before)]
+    at: Option<StartTime>,
+    /// Drain only the GPU with the number N; its tasks continue
+    #[arg(long, value_name = "N", conflicts_with_all = ["at", "deadline", "no_deadline"])]
+    gpu: Option<u32>,
     /// Record a reason, for others to see
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     reason: String,
@@ -68,10 +81,19 @@ pub(super) struct Args {
 
 pub(super) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let mut client = Client::connect(&target).await?;
+    if let Some(gpu) = args.gpu {
+        let (id, reason, actor) = (args.name, args.reason, user::actor());
+        let request = DrainGpuRequest { id, gpu, resume: false, reason, actor };
+        return super::gpu::change(&mut client, request, args.json).await;
+    }
+    if let Some(at) = args.at {
+        return plan(&mut client, args, at).await;
+    }
+
     let what = format!("drain `{}`", args.name);
     let request = DrainNodeRequest {
         id: args.name,
-        wait_ms: (!args.no_deadline).then_some(args.deadline),
+        wait_ms: (!args.no_deadline).then_some(args.deadline.unwrap_or(DEADLINE_MS)),
         reason: args.reason,
         actor: user::actor(),
     };
@@ -92,6 +114,39 @@ pub(super) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     } else if remaining(&node) == 0 && !node.drain.as_ref().is_some_and(|drain| drain.gives_data) {
         out::line(format!("{} is drained", printable(&node.name)))?;
     }
+    Ok(0)
+}
+
+/// Plans the drain for a later time.
+async fn plan(client: &mut Client, args: Args, at: StartTime) -> Result<u8, Failure> {
+    let what = format!("plan a drain of `{}`", args.name);
+    let request = PlanDrainRequest {
+        id: args.name,
+        at_ms: at.not_before_ms,
+        delay_ms: at.delay_ms,
+        wait_ms: (!args.no_deadline).then_some(args.deadline.unwrap_or(0)),
+        reason: args.reason,
+        actor: user::actor(),
+    };
+    let answer = client.rpc.plan_drain(request).await;
+    let node = answer.map_err(|status| client.failure(&what, &status))?.into_inner();
+    if args.json {
+        out::json(&json::Node::from(&node))?;
+        return Ok(0);
+    }
+
+    let name = printable(&node.name);
+    // A drain that was only moments away has begun by now.
+    let Some(drain) = &node.planned_drain else {
+        out::line(started_message(&node, system::now_ms()))?;
+        return Ok(0);
+    };
+    let at = model::instant::rfc3339_seconds(drain.at_ms);
+    let left = text::duration_ms(drain.at_ms.saturating_sub(system::now_ms()));
+    out::line(format!("{name} will be drained at {at}, in {left}"))?;
+    out::note(
+        "until then it takes only tasks that end before, by their timeout or their last run times",
+    );
     Ok(0)
 }
 

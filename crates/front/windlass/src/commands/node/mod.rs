@@ -2,6 +2,7 @@
 
 mod add;
 mod drain;
+mod gpu;
 pub(super) mod heard;
 pub(crate) mod remaining;
 mod resume;

@@ -57,7 +57,7 @@ pub(super) async fn resolve(
 }
 
 /// Parses a date, or a delay after the submission.
-pub(super) fn not_before(text: &str) -> Result<StartTime, &'static str> {
+pub(crate) fn not_before(text: &str) -> Result<StartTime, &'static str> {
     if let Some(at_ms) = timetable::parse_time(text, &calendar::Zone::default()) {
         return Ok(StartTime::at(at_ms));
     }

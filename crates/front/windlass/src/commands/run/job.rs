@@ -80,7 +80,7 @@ pub(super) struct JobArgs {
     #[arg(add = ArgValueCandidates::new(complete::locks))]
     locks: Vec<(String, u64)>,
     #[command(flatten)]
-    nodes: NodeArgs,
+    pub(super) nodes: NodeArgs,
     /// Exit codes that count as success, in addition to 0: `1,3`
     #[arg(long, value_name = "CODES", value_delimiter = ',', value_parser = success_code)]
     #[arg(hide_short_help = true)]
@@ -435,6 +435,7 @@ mod tests {
                     .into(),
                 prefer: vec![Constraint::parse("disk=ssd").unwrap()],
                 names: vec!["alpha".into(), "beta".into()],
+                allow_drained: false,
             }
             .into(),
             ..TaskSpec::new(vec!["x".into()])

@@ -1,6 +1,6 @@
 //! `windlass run`: submits a command, prints its output, and exits with its exit code.
 
-mod after;
+pub(crate) mod after;
 mod alerts;
 mod checkpoint;
 mod container;
@@ -37,9 +37,9 @@ use ::files::Original;
 use client::retry::Retry;
 use client::{Client, StartTime, Target};
 use json::Submitted;
-use model::job::Fault;
+use model::job::{Aim, Fault};
 use model::{JobSpec, TaskFiles};
-use proto::api::{RegisteredRun, SubmitRequest};
+use proto::api::{AimedRun, RegisteredRun, SubmitRequest};
 use proto::job::Variable;
 use stdin::UnreadInput;
 use tonic::Code;
@@ -82,6 +82,7 @@ Examples:
   windlass run -d --retries 3 --retry-on 75,timeout --timeout 1h -- ./nightly
   windlass run --cron '30 2 * * *' --name backup -- ./backup
   windlass run nightly --param day=2026-12-24
+  windlass run restart-app --on delta
   windlass run --after last:all_done -- ./clean-up
   windlass run --file nightly.yaml --env STAGE=test";
 
@@ -191,6 +192,7 @@ async fn dispatch(args: &Args, target: &Target, verbose: bool) -> Result<u8, Fai
         let (mut job, directory) =
             file::job(path, None, &args.params, args.job.secrets()?, |job| {
                 job.alerts.extend(args.alerts.alerts());
+                job.aim(&args.job.nodes.aim());
                 args.job.add_to(job)
             })?;
         file::keep_only(&mut job, &args.only)?;
@@ -339,7 +341,14 @@ async fn start(args: &Args, mut client: Client, work: Work, verbose: bool) -> Re
             run.not_before_ms = start_time.not_before_ms;
             run.start_delay_ms = start_time.delay_ms;
             let after = after.iter().map(Into::into).collect();
-            request.registered = Some(RegisteredRun { after, ..run });
+            let run = Some(RegisteredRun { after, ..run });
+            // A node that knows no aim has to refuse the request, and not start the job everywhere.
+            match args.job.nodes.aim() {
+                aim if aim == Aim::default() => request.registered = run,
+                Aim { nodes, allow_drained } => {
+                    request.aimed = Some(AimedRun { run, nodes, allow_drained });
+                }
+            }
         }
     }
 

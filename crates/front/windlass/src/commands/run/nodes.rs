@@ -1,5 +1,6 @@
 //! Flags of `run` that select nodes.
 
+use model::job::Aim;
 use model::{Constraint, NodeSelection};
 
 #[derive(clap::Args, Debug)]
@@ -18,9 +19,17 @@ pub(super) struct NodeArgs {
     #[arg(hide_short_help = true)]
     prefer: Vec<Constraint>,
     /// Run only on the node NODE (repeat to allow several)
+    ///
+    /// This also aims a registered job, at nodes that it allows. If the job has tasks that run on each node, only those are
+    /// aimed.
     #[arg(long, value_name = "NODE", hide_short_help = true)]
     #[arg(add = clap_complete::ArgValueCandidates::new(crate::complete::nodes))]
     on: Vec<String>,
+    /// Run there even if the node is drained
+    ///
+    /// It needs `--on` or a task on each node, and the role operator. The deadline of the drain does not stop the task.
+    #[arg(long, hide_short_help = true)]
+    allow_drained: bool,
 }
 
 impl NodeArgs {
@@ -29,6 +38,19 @@ impl NodeArgs {
             constraints: self.constraints.clone(),
             prefer: self.prefer.clone(),
             names: self.on.clone(),
+            allow_drained: self.allow_drained,
+        }
+    }
+
+    /// Where a registered job or the job of a file is aimed. Settings are for commands, and aim neither.
+    pub(super) fn aim(&self) -> Aim {
+        let is_on_line = |flag: &str| {
+            let mut words = std::env::args_os();
+            words.any(|word| word.to_string_lossy().split('=').next() == Some(flag))
+        };
+        Aim {
+            nodes: if is_on_line("--on") { self.on.clone() } else { Vec::new() },
+            allow_drained: self.allow_drained && is_on_line("--allow-drained"),
         }
     }
 }

@@ -15,7 +15,9 @@ use crate::failure::Failure;
 const SHELL_CHARS: [char; 8] = ['|', ';', '&', '<', '>', '$', '`', '\n'];
 
 /// The flags that apply to a registered job, apart from those of every command, and those that apply to a file as well.
-const OF_JOB: [&str; 11] = [
+const OF_JOB: [&str; 13] = [
+    "on",
+    "allow-drained",
     "after",
     "not-before",
     "hold",

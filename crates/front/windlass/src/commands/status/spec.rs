@@ -268,7 +268,8 @@ fn nodes(nodes: &NodeSelection) -> Vec<String> {
     let constraints = nodes.constraints.iter().map(Constraint::to_string);
     let names = (!nodes.names.is_empty()).then(|| format!("only {}", nodes.names.join(" or ")));
     let preferred = nodes.prefer.iter().map(|constraint| format!("{constraint} preferred"));
-    constraints.chain(names).chain(preferred).collect()
+    let drained = nodes.allow_drained.then(|| "also if drained".to_owned());
+    constraints.chain(names).chain(preferred).chain(drained).collect()
 }
 
 fn process(process: &ProcessOptions) -> Vec<String> {
@@ -361,6 +362,7 @@ mod tests {
             constraints: vec![Constraint::parse("gpu=a100").unwrap()],
             prefer: vec![Constraint::parse("!slow").unwrap()],
             names: vec!["alpha".into(), "beta".into()],
+            allow_drained: false,
         }
         .into();
         task.counted = [("license".to_owned(), 2), ("scratch".to_owned(), 5)].into_iter().collect();

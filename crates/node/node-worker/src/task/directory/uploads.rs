@@ -122,7 +122,7 @@ impl Uploads {
     fn check_space(&self, bytes: u64) -> Result<(), Error> {
         let Some(space) = DiskSpace::of(&self.work) else { return Ok(()) };
         let afterwards = DiskSpace { free: space.free.saturating_sub(bytes), ..space };
-        if afterwards.is_full() {
+        if afterwards.is_nearly_full() {
             return Err(Error::NoSpace("they do not fit on the disk of the node".to_owned()));
         }
         Ok(())

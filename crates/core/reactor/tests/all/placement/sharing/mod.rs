@@ -13,6 +13,7 @@ mod fair_share;
 mod gangs;
 mod gpus;
 mod guesses;
+mod maintenance;
 mod margins;
 mod preemption;
 mod quotas;

@@ -1,0 +1,116 @@
+//! Work on the server that needs it: aimed jobs, patches on drained nodes, planned drains and drained GPUs.
+
+use serde_json::json;
+use testkit::{text, until};
+
+use crate::harness::{Harness, Node};
+
+const RESTART: &str = r#"
+name: restart
+params: {mode: soft}
+tasks:
+  - each_node: true
+    nodes: {names: [a, b]}
+    cwd: /
+    command: [sh, -c, "echo $PARAM_MODE on $WINDLASS_NODE_NAME"]
+"#;
+
+/// The exit code, the sorted lines of stdout, and stderr.
+fn ask(harness: &Harness, at: &Node, line: &str) -> (i32, String, String) {
+    let ended = harness.ask(at, &Vec::from_iter(line.split(' ')));
+    let shown = text(&ended.stdout);
+    let mut lines = Vec::from_iter(shown.lines());
+    lines.sort_unstable();
+    (ended.status.code().unwrap(), lines.join(", "), text(&ended.stderr))
+}
+
+/// The nodes `a`, `b` and `c`, with the job `restart`.
+fn cluster(harness: &Harness) -> [Node; 3] {
+    let a = harness.start_first("a");
+    let [b, c] = ["b", "c"].map(|name| harness.join(name, &a, "worker"));
+    until("all are ready", || ask(harness, &a, "node ls").1.matches(" ready ").count() == 3);
+
+    let file = harness.path("restart.yaml");
+    std::fs::write(&file, RESTART).unwrap();
+    harness.json(&a, &["apply", file.to_str().unwrap()]).unwrap();
+    [a, b, c]
+}
+
+#[test]
+fn a_registered_job_is_aimed_within_its_nodes_and_a_rerun_stays_there() {
+    let harness = Harness::new();
+    let [a, _b, _c] = cluster(&harness);
+    assert_eq!(ask(&harness, &a, "run restart --on b").1, "soft on b");
+    assert_eq!(ask(&harness, &a, "rerun 1 --latest --param mode=hard").1, "hard on b");
+
+    for (node, why) in [("c", "it names only `a`, `b`"), ("d", "there is no worker `d`")] {
+        let (code, _, said) = ask(&harness, &a, &format!("run restart --on {node}"));
+        assert!(code != 0 && said.contains(why), "{said}");
+    }
+
+    // The same key with other nodes is another request.
+    assert_eq!(ask(&harness, &a, "run restart --on a --idempotency-key k").0, 0);
+    assert_ne!(ask(&harness, &a, "run restart --on b --idempotency-key k").0, 0);
+
+    let mut with_setting = harness.command_for(&a, &["run", "restart"]);
+    let everywhere = with_setting.env("WINDLASS_RUN_ON", "b").output().unwrap();
+    assert_eq!(text(&everywhere.stdout).lines().count(), 2, "a setting aims no job");
+
+    let started = a.rest("POST", "/v1/jobs/restart/runs", Some(json!({ "nodes": ["a"] })));
+    let run = &started["run"];
+    assert_eq!(ask(&harness, &a, &format!("wait {run}")).0, 0);
+    assert_eq!(ask(&harness, &a, &format!("logs {run} --raw")).1, "soft on a");
+}
+
+#[test]
+fn only_an_operator_runs_a_patch_on_a_drained_node() {
+    let harness = Harness::new();
+    let [a, _b, _c] = cluster(&harness);
+    harness.json(&a, &["node", "drain", "b"]).unwrap();
+    let patch = "run --on b --allow-drained --cwd / -- echo patched";
+    assert_eq!(ask(&harness, &a, patch).1, "patched");
+    assert_eq!(ask(&harness, &a, "run restart --on b --allow-drained").1, "soft on b");
+    let (code, _, said) = ask(&harness, &a, "run --allow-drained -- true");
+    assert!(code != 0 && said.contains("names its nodes"), "{said}");
+
+    let token = harness.path("ann");
+    let create = "token create ann --role submitter --run-as=@node --job restart";
+    std::fs::write(&token, ask(&harness, &a, create).1).unwrap();
+    let as_ann = |line: &str| {
+        let mut command = harness.command_for(&a, &Vec::from_iter(line.split(' ')));
+        command.env("WINDLASS_TOKEN_FILE", &token).env_remove("WINDLASS_TOKEN").output().unwrap()
+    };
+    assert_eq!(text(&as_ann("run restart --on a").stdout), "soft on a\n");
+    for line in [patch, "run restart --on b --allow-drained"] {
+        let said = text(&as_ann(line).stderr);
+        assert!(said.contains("run a job on a drained node"), "{line}: {said}");
+    }
+}
+
+#[test]
+fn a_planned_drain_is_explained_and_canceled_or_begins() {
+    let harness = Harness::new();
+    let a = harness.start_first("a");
+    let planned = ask(&harness, &a, "node drain a --at 2h --reason kernel");
+    assert!(planned.1.starts_with("a will be drained at "), "{planned:?}");
+    assert_eq!(ask(&harness, &a, "run --timeout 1h --cwd / -- echo short").1, "short");
+
+    let long = ask(&harness, &a, "run -d --timeout 3h --cwd / -- true").1;
+    let why = ask(&harness, &a, &format!("why {long}")).1;
+    assert!(why.contains("this one may run for 3h") && why.contains(": kernel"), "{why}");
+    let resumed = ask(&harness, &a, "node resume a").1;
+    assert!(
+        resumed.starts_with("the drain of a at ") && resumed.ends_with("canceled"),
+        "{resumed}"
+    );
+    assert_eq!(ask(&harness, &a, &format!("wait {long}")).0, 0);
+
+    let (code, _, said) = ask(&harness, &a, "node drain a --at 2020-01-01T00:00");
+    assert!(code != 0 && said.contains("in the future"), "{said}");
+    a.rest("POST", "/v1/nodes/a/plan-drain", Some(json!({ "delay_ms": 1_000 })));
+    until("it is drained", || {
+        harness
+            .json(&a, &["node", "status", "a"])
+            .is_some_and(|of| of["node"]["state"] == "drained")
+    });
+}
