@@ -35,7 +35,7 @@ pub(crate) fn read(stored: &[String]) -> Vec<UnfitFor> {
 
 impl State {
     /// What a task needs and some node cannot provide.
-    pub(crate) fn unmet_needs_of(&self, task: &TaskSpec) -> Vec<UnfitFor> {
+    pub fn unmet_needs_of(&self, task: &TaskSpec) -> Vec<UnfitFor> {
         self.unmet_needs.iter().filter(|need| need.includes(task)).cloned().collect()
     }
 

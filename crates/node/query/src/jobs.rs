@@ -207,11 +207,11 @@ pub fn tick_status(view: &View, history: &History, record: &TickRecord) -> api::
 pub fn task_nodes(view: &View, now_ms: u64, job: &model::JobSpec) -> Vec<api::TaskNodes> {
     let tasks = job.tasks.iter().zip(crate::why::unsubmitted::obstacles(view, now_ms, job));
     tasks
-        .map(|(task, obstacles)| api::TaskNodes { obstacles, ..nodes_of(view, job, task) })
+        .map(|(task, obstacles)| api::TaskNodes { obstacles, ..nodes_of(view, now_ms, job, task) })
         .collect()
 }
 
-fn nodes_of(view: &View, job: &model::JobSpec, task: &TaskSpec) -> api::TaskNodes {
+fn nodes_of(view: &View, now_ms: u64, job: &model::JobSpec, task: &TaskSpec) -> api::TaskNodes {
     let requirements = task.requirements();
     let demand = Demand::new(job, task, requirements.as_deref());
     let nodes = view.state.nodes().values();
@@ -222,7 +222,11 @@ fn nodes_of(view: &View, job: &model::JobSpec, task: &TaskSpec) -> api::TaskNode
         node.takes_work_like(task) && Room { limits, ..Room::empty(node) }.fit(&demand, 1).is_ok()
     });
     let (free, busy): (Vec<_>, Vec<_>) = suitable.partition(|node| {
-        view.is_ready(node.id) && Room::now(node, view.limits(node.id)).fit(&demand, 1).is_ok()
+        let ends_before_drain = task.nodes.allow_drained
+            || state_machine::queue::timeout_ms(task) <= node.time_left_ms(now_ms);
+        ends_before_drain
+            && view.is_ready(node.id)
+            && Room::now(node, view.limits(node.id)).fit(&demand, 1).is_ok()
     });
     api::TaskNodes {
         task: task.name.clone(),

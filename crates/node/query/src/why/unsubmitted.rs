@@ -32,7 +32,8 @@ pub(crate) fn obstacles(view: &View, now_ms: u64, job: &JobSpec) -> Vec<Vec<Stri
     }
     let mut tried: BTreeMap<(Shape, u64), Vec<String>> = BTreeMap::new();
     let of_task = |task: &TaskSpec| {
-        let key = (Shape::of(job, task), state_machine::queue::timeout_ms(task));
+        let shape = Shape { unmet_needs: view.state.unmet_needs_of(task), ..Shape::of(job, task) };
+        let key = (shape, state_machine::queue::timeout_ms(task));
         if task.is_gate() || tried.len() == PLANS_MAX && !tried.contains_key(&key) {
             return Vec::new();
         }
@@ -44,10 +45,21 @@ pub(crate) fn obstacles(view: &View, now_ms: u64, job: &JobSpec) -> Vec<Vec<Stri
     job.tasks.iter().map(of_task).collect()
 }
 
+/// The task for the planner, with all that a fault of a node can concern.
+fn with_needs(task: &TaskSpec) -> TaskSpec {
+    let mut copy = task.for_placement();
+    copy.command = task.command.iter().take(1).cloned().collect();
+    copy.cwd.clone_from(&task.cwd);
+    copy.process.output.clone_from(&task.process.output);
+    copy.container.clone_from(&task.container);
+    copy.files.has_directory = task.files.has_directory;
+    copy
+}
+
 /// Submits one element of a task to a copy of the state, and asks the planner.
 fn alone(view: &View, now_ms: u64, job: &JobSpec, task: &TaskSpec) -> Option<Vec<String>> {
     let array = if task.gang.is_some() { task.array } else { None };
-    let tasks = vec![TaskSpec { name: task.name.clone(), array, ..task.for_placement() }];
+    let tasks = vec![TaskSpec { name: task.name.clone(), array, ..with_needs(task) }];
     let job =
         JobSpec { name: job.name.clone(), owner: job.owner.clone(), tasks, ..JobSpec::default() };
     let submit =

@@ -48,3 +48,20 @@ fn a_task_that_lacks_gpus_is_told_of_one_with_a_fault() {
     let text = &world.why("1")[0].reasons[0].text;
     assert!(text.ends_with("the node has 1; it does not offer GPU 0: it hangs"), "{text}");
 }
+
+#[test]
+fn the_preview_of_a_job_counts_on_no_node_that_lacks_its_directory() {
+    let mut world = World::new(&[1, 1]);
+    report(&mut world, UnfitFor::Directory("/home".to_owned()));
+    let in_directory = |cwd: &str| TaskSpec { cwd: cwd.to_owned(), ..task(1_000) };
+    world.submit(in_directory("/home"));
+    world.place();
+    world.submit(in_directory("/home"));
+
+    let waits = |cwd| {
+        let job = model::JobSpec { tasks: vec![in_directory(cwd)], ..Default::default() };
+        let now_ms = world.conditions.now_ms;
+        !crate::why::unsubmitted::obstacles(&world.view, now_ms, &job)[0].is_empty()
+    };
+    assert_eq!(["/home", "/srv"].map(waits), [true, false]);
+}
