@@ -7,6 +7,7 @@ mod clone;
 mod guides;
 mod key_rotation;
 mod lasting_faults;
+mod maintenance;
 mod missing_mount;
 mod new_address;
 mod new_addresses;
@@ -56,6 +57,7 @@ pub(crate) const WITH_OWN_WORK: &[&Event] = &[
     &sick_disk::FULL,
     &sick_disk::READ_ONLY,
     &sick_disk::FROZEN,
+    &maintenance::EVENT,
     &missing_mount::EVENT,
     &lasting_faults::EVENT,
 ];
