@@ -166,6 +166,8 @@ levels! {
     14 => {
         /// Defaults that neither leak nor give wrong results, and the migration of what was stored under earlier ones.
         SAFE_DEFAULTS,
+        /// A registered job remembers how its runs have ended, and default receivers get the alerts that it sends to nobody.
+        JOB_HEALTH,
         /// Runs can be kept for good, and purged by their numbers.
         KEPT_RUNS,
         /// A tick that was skipped for overlap is awaited, and an awaited schedule keeps the results of a whole backfill.

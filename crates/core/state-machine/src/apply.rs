@@ -234,6 +234,7 @@ pub fn level_of(kind: &Kind) -> u32 {
         Kind::CreateToken(create) if is_narrowed(create) => level::NARROWING,
         Kind::BackfillSchedule(fill) if !fill.params.is_empty() => level::REPAIRS,
         Kind::NoteTrouble(_) => level::MORE_ALERTS,
+        Kind::SetReceiver(set) if set.for_jobs => level::JOB_HEALTH,
         Kind::SetReceiver(set) if set.for_cluster => level::MORE_ALERTS,
         Kind::FailWebhook(_) => level::ALERTS,
         Kind::SetReceiver(_) | Kind::SetMailServer(_) | Kind::TestAlert(_) => level::ALERTS,

@@ -74,7 +74,7 @@ pub fn tied_task_warning(definition: &JobDefinition, remedy: &str) -> Option<Fau
         task.nodes.names.len() == 1 && task.each_node.is_none() && limits == [0; 3]
     })?;
     let problem = format!(
-        "while `{}` is down, the run waits and delays later ticks, and nobody is notified; {remedy}",
+        "while `{}` is down, the run waits and delays later ticks, and only a default receiver is notified; {remedy}",
         job.tasks[at].nodes.names[0]
     );
     Some(Fault::new(&format!("{}.nodes", job.task_field(at)), &problem))

@@ -17,6 +17,8 @@ pub struct AlertSettings {
     pub receivers: BTreeMap<String, Receiver>,
     /// The names of those that get the alerts about the cluster.
     pub for_cluster: Vec<String>,
+    /// The names of the default receivers, which get the alerts that registered jobs send to nobody else.
+    pub for_jobs: Vec<String>,
     /// The mail server.
     pub mail_server: Option<MailServer>,
 }
@@ -26,14 +28,13 @@ impl From<&api::AlertSettings> for AlertSettings {
         let named = |api::NamedReceiver { name, receiver, .. }| {
             Some((name, Receiver::from(&AlertTarget::try_from(receiver?).ok()?)))
         };
+        let names = |is_wanted: fn(&&api::NamedReceiver) -> bool| {
+            settings.receivers.iter().filter(is_wanted).map(|one| one.name.clone()).collect()
+        };
         AlertSettings {
             receivers: settings.receivers.iter().cloned().filter_map(named).collect(),
-            for_cluster: settings
-                .receivers
-                .iter()
-                .filter(|one| one.for_cluster)
-                .map(|one| one.name.clone())
-                .collect(),
+            for_cluster: names(|one| one.for_cluster),
+            for_jobs: names(|one| one.for_jobs),
             mail_server: settings.mail_server.clone().map(MailServer::from),
         }
     }
@@ -123,6 +124,8 @@ pub struct SetReceiver {
     pub receiver: Receiver,
     /// Whether it gets the alerts about the cluster.
     pub for_cluster: bool,
+    /// Whether it is a default receiver: it gets the alerts that registered jobs send to nobody else.
+    pub for_jobs: bool,
     /// A human-readable reason.
     #[schema(max_length = 1000)]
     pub reason: Option<String>,

@@ -109,6 +109,8 @@ impl Jobs<'_> {
             source: String::new(),
             // Exempt: a job is renamed only while it has no run of a tick, so the planner never sees it.
             renamed_from: String::new(),
+            // Exempt: messages start no work.
+            skips_default_receivers: false,
         };
         if !definition.faults().is_empty() {
             return None;

@@ -6,6 +6,9 @@ use crate::level;
 impl JobDefinition {
     /// The level that every control node has to support to register it.
     pub fn level(&self) -> u32 {
+        if self.skips_default_receivers {
+            return level::JOB_HEALTH;
+        }
         if self.former_id().is_some() {
             return level::RENAMES;
         }

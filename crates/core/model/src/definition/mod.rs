@@ -42,6 +42,8 @@ pub struct JobDefinition {
     pub source: String,
     /// The name that it had before, in the same namespace; empty for none.
     pub renamed_from: String,
+    /// Whether the cluster's default receivers get none of its alerts.
+    pub skips_default_receivers: bool,
 }
 
 /// The moment that a run is for: a tick of a schedule, or the time of a request.
@@ -208,6 +210,16 @@ impl JobDefinition {
             *alert = alert.public();
         }
         self.schedules.iter_mut().for_each(ScheduleSpec::hide_urls);
+    }
+
+    /// Whether one of its tasks names the nodes that may run it.
+    pub fn names_nodes(&self) -> bool {
+        self.job.tasks.iter().any(|task| !task.nodes.names.is_empty())
+    }
+
+    /// Whether it contains secrets of its own, besides referring to named ones.
+    pub fn has_own_secrets(&self) -> bool {
+        self.job.tasks.iter().any(|task| !task.secrets.is_empty())
     }
 
     /// The jobs that its schedules wait for, each once. It may be among them itself.

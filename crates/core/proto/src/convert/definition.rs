@@ -37,9 +37,18 @@ pub fn split_definition(bytes: &[u8]) -> Result<(JobDefinition, Vec<u8>), Invali
         watch: Option<job::Watch>,
         #[prost(string, tag = "7")]
         renamed_from: String,
+        #[prost(bool, tag = "8")]
+        skips_default_receivers: bool,
     }
-    let Definition { job, params, schedules, webhook, watch, renamed_from } =
-        Definition::decode(bytes).map_err(|_| InvalidField("definition"))?;
+    let Definition {
+        job,
+        params,
+        schedules,
+        webhook,
+        watch,
+        renamed_from,
+        skips_default_receivers,
+    } = Definition::decode(bytes).map_err(|_| InvalidField("definition"))?;
     let rest = job::Definition {
         job: job.first().map(|_| Default::default()),
         params,
@@ -48,6 +57,7 @@ pub fn split_definition(bytes: &[u8]) -> Result<(JobDefinition, Vec<u8>), Invali
         watch,
         source: String::new(),
         renamed_from,
+        skips_default_receivers,
     };
     Ok((rest.try_into()?, job.concat()))
 }
@@ -83,6 +93,7 @@ fn with_job(definition: &JobDefinition, job: job::Job) -> job::Definition {
         watch: definition.watch.as_deref().map(Into::into),
         source: definition.source.clone(),
         renamed_from: definition.renamed_from.clone(),
+        skips_default_receivers: definition.skips_default_receivers,
     }
 }
 
@@ -117,6 +128,7 @@ impl TryFrom<job::Definition> for JobDefinition {
             watch: definition.watch.map(|watch| Box::new(watch.into())),
             source: definition.source,
             renamed_from: definition.renamed_from,
+            skips_default_receivers: definition.skips_default_receivers,
             params: definition
                 .params
                 .into_iter()
@@ -318,6 +330,7 @@ mod tests {
         let definition = JobDefinition {
             source: "infra".into(),
             renamed_from: "daily".into(),
+            skips_default_receivers: true,
             webhook: Some(Box::new(model::definition::IncomingWebhook {
                 secret: model::SecretRef::new("hook"),
                 params: vec![("day".into(), "${body.day}".into())],

@@ -18,6 +18,15 @@ pub(crate) fn set_receiver(
     context: &mut Context,
     set: &SetReceiver,
 ) -> Result<Answer, Refusal> {
+    let is_default = set.for_jobs && set.receiver.is_some();
+    let defaults = &state.alerts.for_jobs;
+    if is_default
+        && defaults.len() >= Alerts::DEFAULT_RECEIVERS_MAX
+        && !defaults.contains(&set.name)
+    {
+        return Err(Refusal::Full { what: "default receivers" });
+    }
+
     let receivers = &mut state.alerts.receivers;
     let action = match set.receiver.clone().map(AlertTarget::try_from).transpose()? {
         Some(_)
@@ -42,6 +51,10 @@ pub(crate) fn set_receiver(
     }
     if alerts.for_cluster.is_empty() {
         alerts.troubles.clear();
+    }
+    alerts.for_jobs.remove(&set.name);
+    if is_default {
+        alerts.for_jobs.insert(set.name.clone());
     }
 
     let because = set.because.clone().unwrap_or_default();

@@ -37,6 +37,8 @@ pub(crate) fn apply(
                 number: next.version,
                 definition: wanted.definition[..].into(),
                 has_uploads: definition.job.has_uploads(),
+                names_nodes: definition.names_nodes(),
+                has_own_secrets: definition.has_own_secrets(),
                 upstream: definition.upstream(),
                 digest: wanted.digest[..].try_into().expect("its length was checked"),
                 applied_ms: context.now_ms,
@@ -237,6 +239,7 @@ fn add_version(
         owner: definition.job.owner.as_str().into(),
         versions: kept.iter().cloned().chain([Arc::new(version)]).collect(),
         schedules,
+        health: state.jobs.get(earlier_id).and_then(|job| job.health.clone()),
     };
 
     state.jobs.insert(id.clone(), job);

@@ -18,6 +18,8 @@ pub struct Alerts {
     pub(crate) for_cluster: OrdSet<String>,
     /// The troubles that they were told about and that are not over, each with its subject.
     pub(crate) troubles: OrdSet<(Trouble, String)>,
+    /// The names of the default receivers of registered jobs.
+    pub(crate) for_jobs: OrdSet<String>,
     pub(crate) mail_server: Option<Arc<MailServer>>,
     ended: imbl::Vector<Arc<EndedAlert>>,
 }
@@ -25,6 +27,8 @@ pub struct Alerts {
 impl Alerts {
     /// The maximum number of named receivers.
     pub(crate) const RECEIVERS_MAX: usize = 1_000;
+    /// How many of them can be default receivers, each of which gets a message about each job.
+    pub(crate) const DEFAULT_RECEIVERS_MAX: usize = model::job::alerts::ALERTS_MAX;
     /// How many ended alerts are kept.
     const ENDED_MAX: usize = 1_000;
 
@@ -46,6 +50,11 @@ impl Alerts {
     /// The troubles that they were told about and that are not over, each with its subject.
     pub fn troubles(&self) -> &OrdSet<(Trouble, String)> {
         &self.troubles
+    }
+
+    /// The names of the default receivers of registered jobs.
+    pub fn for_jobs(&self) -> &OrdSet<String> {
+        &self.for_jobs
     }
 
     /// The mail server, if an operator has set one.

@@ -6,6 +6,7 @@
 mod alerts;
 mod dependencies;
 mod gate;
+mod health;
 mod renames;
 mod schedule;
 mod sparse;
@@ -25,6 +26,7 @@ use model::{Cause, JobDefinition, JobId, ScheduleId};
 
 pub use alerts::{Alerts, receiver_of};
 pub use gate::{Gate, Lack, Obstacle};
+pub use health::{JobHealth, RunEnd, RunFailure};
 pub use schedule::{FailedTick, Pause, PendingTick, Schedule};
 pub use sparse::Sparse;
 pub use succession::Succession;
@@ -63,6 +65,8 @@ pub struct RegisteredJob {
     pub versions: Vec<Arc<JobVersion>>,
     /// The schedules of the current version, in its order.
     pub schedules: Vec<Arc<Schedule>>,
+    /// How its runs have ended. `None` until there is something to keep, to save memory.
+    pub health: Option<Box<JobHealth>>,
 }
 
 /// A version of a registered job.
@@ -74,6 +78,10 @@ pub struct JobVersion {
     pub(crate) definition: Box<[u8]>,
     /// Whether it refers to uploaded lists or files.
     pub(crate) has_uploads: bool,
+    /// Whether one of its tasks names the nodes that may run it.
+    pub names_nodes: bool,
+    /// Whether it contains secrets of its own, besides referring to named ones.
+    pub has_own_secrets: bool,
     /// The jobs that its schedules wait for.
     pub upstream: Box<[JobId]>,
     /// The same for definitions that differ only in their author.
@@ -265,6 +273,11 @@ impl Jobs {
             }
             self.due.extend(after.due_ms().map(entry));
         }
+    }
+
+    /// The health of a job, to be changed.
+    pub(crate) fn health_mut(&mut self, id: &JobId) -> Option<&mut JobHealth> {
+        Some(Arc::make_mut(self.by_id.get_mut(id)?).health.get_or_insert_default())
     }
 
     pub(crate) fn remove(&mut self, id: &JobId) {

@@ -14,6 +14,7 @@
 //! changes the state, so that a new leader has nothing to reconstruct.
 
 mod alerts;
+pub(crate) mod default_receivers;
 mod dispatch;
 mod dropped;
 mod overlap;
@@ -239,7 +240,11 @@ impl Scheduler<'_> {
             || (record.outcome == TickOutcome::Paused
                 && !self.schedule.paused.as_ref().is_some_and(|pause| pause.is_automatic()));
         if record.outcome.is_missed() && !is_requested {
-            self.raise(AlertKind::Missed, record.tick, record.run, describe_missed(record));
+            let outline = describe_missed(record);
+            let colon = if record.detail.is_empty() { "" } else { ": " };
+            let summary = format!("{outline}{colon}{}", record.detail);
+            self.raise(AlertKind::Missed, record.tick, record.run, summary);
+            self.tell_default_receivers(AlertKind::Missed, record.tick, record.run, outline);
         }
     }
 
@@ -313,8 +318,7 @@ fn describe_missed(record: &TickRecord) -> String {
             format!("{count} ticks from {first} to {}", instant::rfc3339_seconds(record.last_ms))
         }
     };
-    let colon = if record.detail.is_empty() { "" } else { ": " };
     let verb =
         if record.outcome == TickOutcome::Restore { "may not have run" } else { "did not run" };
-    format!("{ticks} {verb}: {}{colon}{}", record.outcome, record.detail)
+    format!("{ticks} {verb}: {}", record.outcome)
 }

@@ -9,7 +9,7 @@ use model::{
 };
 use proto::record::Rerun;
 
-use super::{Scheduler, dispatch, waits};
+use super::{Scheduler, default_receivers, dispatch, waits};
 use crate::context::Context;
 use crate::event::Event;
 use crate::jobs::{RegisteredJob, Schedule, Succession};
@@ -49,7 +49,19 @@ fn settle(state: &mut State, context: &mut Context) {
         if !is_tick && !last.spec.alerts.is_empty() {
             dispatch::run_ended(state, context, run, &last);
         }
+        tell_job(state, context, run, &last, is_tick);
     }
+}
+
+/// Notes the end of a run in its registered job, if it has one.
+fn tell_job(state: &mut State, context: &Context, run: RunId, last: &Run, is_tick: bool) {
+    if last.spec.source.is_none() || context.level < level::JOB_HEALTH {
+        return;
+    }
+    let id = JobId::new(&last.spec.namespace, &last.spec.name);
+    let Some(health) = state.jobs.health_mut(&id) else { return };
+    health.note_end(run, last, context.now_ms);
+    default_receivers::run_ended(state, context, &id, run, last, is_tick);
 }
 
 /// Returns whether the run was that of a tick, whose schedule has raised its alerts.
@@ -235,7 +247,7 @@ impl Scheduler<'_> {
                 self.succeeded(run, pending.tick);
                 self.tell(AlertKind::Succeeded, pending.tick, Some(run), summary);
             }
-            Some((_, summary)) => self.failed(run, pending.tick, &summary),
+            Some((_, summary)) => self.failed(run, last, pending.tick, &summary),
             None => {}
         }
         true
@@ -292,7 +304,7 @@ impl Scheduler<'_> {
         }
     }
 
-    fn failed(&mut self, run: RunId, tick: Moment, summary: &str) {
+    fn failed(&mut self, run: RunId, last: &Run, tick: Moment, summary: &str) {
         self.schedule.failures = self.schedule.failures.saturating_add(1);
         let failures = self.schedule.failures;
         let most = self.spec().pause_after_failures;
@@ -308,6 +320,9 @@ impl Scheduler<'_> {
                 Some(run),
                 format!("{summary}{streak}{consequence}"),
             );
+            let outline = default_receivers::outline_of_failure(run, last);
+            let outline = format!("{outline}{streak}{consequence}");
+            self.tell_default_receivers(AlertKind::Failed, tick, Some(run), outline);
         }
         if pauses {
             let reason = match failures {
@@ -346,11 +361,14 @@ impl Scheduler<'_> {
                 self.schedule.active.iter().find(|(_, active)| active.tick.at_ms == tick_ms);
             let run = of_tick.map(|(run, _)| *run);
             let [tick, deadline] = [tick_ms, deadline_ms].map(instant::rfc3339_seconds);
-            let mut summary = format!("the tick of {tick} has not succeeded by {deadline}");
+            let outline = format!("the tick of {tick} has not succeeded by {deadline}");
+            let mut summary = outline.clone();
             if self.context.level >= level::ALERTS_OF_DAYS {
                 summary = format!("{summary}: {}", self.cause_of_delay(tick_ms, run));
             }
-            self.raise(AlertKind::Late, self.moment(tick_ms), run, summary);
+            let moment = self.moment(tick_ms);
+            self.raise(AlertKind::Late, moment, run, summary);
+            self.tell_default_receivers(AlertKind::Late, moment, run, outline);
         }
     }
 

@@ -232,6 +232,10 @@ impl Scheduler<'_> {
         if self.context.level >= level::ALERTS_OF_DAYS {
             self.tell_as_failure(*first, summary);
         }
+        if !self.sends_messages(AlertKind::Failed) {
+            let outline = format!("the tick of {tick} has given up waiting{others}");
+            self.tell_default_receivers(AlertKind::Missed, *first, None, outline);
+        }
     }
 
     /// How often each tick is queued or running.

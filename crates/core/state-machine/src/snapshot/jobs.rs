@@ -12,14 +12,14 @@ use proto::record::{
 use super::fields::ItemResult;
 use crate::command;
 use crate::jobs::{
-    FailedTick, JobVersion, Neighbors, Pause, PendingTick, RegisteredJob, Schedule, TickSpans,
-    TickStates,
+    FailedTick, JobHealth, JobVersion, Neighbors, Pause, PendingTick, RegisteredJob, Schedule,
+    TickSpans, TickStates,
 };
 use crate::state::State;
 
 pub(super) fn items(state: &State) -> impl Iterator<Item = Kind> + '_ {
     let jobs = state.jobs.iter().flat_map(|(id, job)| {
-        let versions = job.versions.iter().map(|version| Kind::Version(version_item(version)));
+        let versions = job.versions.iter().map(|version| Kind::Version(version_item(job, version)));
         versions.chain(job.schedules.iter().map(move |one| Kind::Schedule(schedule_item(id, one))))
     });
     let webhooks = state.webhooks.after(0).map(|webhook| Kind::Webhook(Webhook::clone(webhook)));
@@ -36,6 +36,7 @@ fn alerts(state: &State) -> impl Iterator<Item = Kind> + '_ {
             name: name.clone(),
             receiver: Some(target.into()),
             for_cluster,
+            for_jobs: state.alerts.for_jobs.contains(name),
             ..SetReceiver::default()
         })
     });
@@ -55,7 +56,10 @@ fn alerts(state: &State) -> impl Iterator<Item = Kind> + '_ {
 
 pub(super) fn add_alerts(state: &mut State, item: SnapshotAlerts) -> ItemResult {
     match item.kind.ok_or("an item of alerts is empty")? {
-        AlertsKind::Receiver(SetReceiver { name, receiver, for_cluster, .. }) => {
+        AlertsKind::Receiver(SetReceiver { name, receiver, for_cluster, for_jobs, .. }) => {
+            if for_jobs {
+                state.alerts.for_jobs.insert(name.clone());
+            }
             if for_cluster {
                 state.alerts.for_cluster.insert(name.clone());
             }
@@ -72,7 +76,9 @@ pub(super) fn add_alerts(state: &mut State, item: SnapshotAlerts) -> ItemResult 
     Ok(())
 }
 
-fn version_item(version: &JobVersion) -> SnapshotVersion {
+fn version_item(job: &RegisteredJob, version: &JobVersion) -> SnapshotVersion {
+    let is_current = version.number == job.current().number;
+    let health = if is_current { job.health.as_deref() } else { None };
     SnapshotVersion {
         number: version.number,
         definition: version.definition.to_vec(),
@@ -81,6 +87,7 @@ fn version_item(version: &JobVersion) -> SnapshotVersion {
         because: Some(Cause::clone(&version.because).into()),
         token: version.token.to_string(),
         is_operator: version.is_operator,
+        health: health.map(JobHealth::to_message),
     }
 }
 
@@ -167,6 +174,8 @@ pub(super) fn add_version(state: &mut State, item: SnapshotVersion) -> ItemResul
         number: item.number,
         definition: item.definition.into(),
         has_uploads: definition.job.has_uploads(),
+        names_nodes: definition.names_nodes(),
+        has_own_secrets: definition.has_own_secrets(),
         upstream: definition.upstream(),
         digest: item.digest.try_into().map_err(|_| "the digest of a job has the wrong length")?,
         applied_ms: item.applied_ms,
@@ -178,7 +187,8 @@ pub(super) fn add_version(state: &mut State, item: SnapshotVersion) -> ItemResul
     let new = |spec: &model::ScheduleSpec| Arc::new(Schedule::new(&spec.name, state.time_ms));
     let schedules = definition.schedules.iter().map(new).collect();
     let owner = definition.job.owner.as_str().into();
-    state.jobs.insert(definition.id(), RegisteredJob { owner, versions, schedules });
+    let health = item.health.map(JobHealth::from_message).transpose()?.map(Box::new);
+    state.jobs.insert(definition.id(), RegisteredJob { owner, versions, schedules, health });
     Ok(())
 }
 

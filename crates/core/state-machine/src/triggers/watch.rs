@@ -129,5 +129,7 @@ fn end(state: &mut State, context: &mut Context, job: &Job, error: &str) {
             if failures == 1 { String::new() } else { format!(" {failures} times in a row") };
         let summary = format!("the watch has failed{times}: {error}");
         scheduling::job_failed(state, context, &job.version, &job.definition, summary);
+        let outline = format!("the watch has failed{times}");
+        scheduling::default_receivers::job_failed(state, context, &job.definition, outline);
     }
 }

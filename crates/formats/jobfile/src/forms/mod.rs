@@ -45,6 +45,9 @@ pub(crate) struct Registration {
     /// `runs: all` is set or a schedule names its own receivers.
     #[schema(value_type = Alerts)]
     on: Option<Alerts>,
+    /// `false` keeps the job's failures and missed ticks from the cluster's default receivers.
+    #[schema(nullable = false)]
+    default_receivers: Option<bool>,
     /// Lets signed requests to `/hooks/NAME` start the job.
     #[schema(value_type = IncomingWebhook)]
     webhook: Option<IncomingWebhook>,
@@ -82,7 +85,16 @@ impl Registration {
 
     /// The definition, with a job that has only its alerts.
     pub(crate) fn into_spec(self, faults: &mut dyn Report) -> JobDefinition {
-        let Registration { renamed_from, params, schedule, deadline, on, webhook, watch } = self;
+        let Registration {
+            renamed_from,
+            params,
+            schedule,
+            deadline,
+            on,
+            default_receivers,
+            webhook,
+            watch,
+        } = self;
         let schedules = schedule.map_or(Vec::new(), OneOrList::into_items);
         let on = on.unwrap_or_default();
         if schedules.is_empty() && !faults.is_left_out("schedule") {
@@ -107,6 +119,7 @@ impl Registration {
         JobDefinition {
             source: String::new(),
             renamed_from: renamed_from.unwrap_or_default(),
+            skips_default_receivers: default_receivers == Some(false),
             params: params.into_iter().map(|(name, param)| param.into_spec(name)).collect(),
             schedules: schedule_specs(schedules, &defaults, &of_runs, faults),
             webhook: webhook.map(|webhook| Box::new(webhook.into())),
@@ -118,8 +131,16 @@ impl Registration {
 
 impl From<&JobDefinition> for Registration {
     fn from(definition: &JobDefinition) -> Registration {
-        let JobDefinition { source: _, renamed_from, job, params, schedules, webhook, watch } =
-            definition;
+        let JobDefinition {
+            source: _,
+            renamed_from,
+            skips_default_receivers,
+            job,
+            params,
+            schedules,
+            webhook,
+            watch,
+        } = definition;
         let mut on = Alerts::from(job.alerts.as_slice());
         on.runs = if schedules.is_empty() { None } else { Some(Runs::All) };
         let schedule = |(at, spec)| ScheduleOrCron::Schedule(Box::new(Schedule::of(at, spec)));
@@ -130,6 +151,7 @@ impl From<&JobDefinition> for Registration {
             renamed_from: Some(renamed_from.clone()).filter(|name| !name.is_empty()),
             deadline: None,
             on: if job.alerts.is_empty() { None } else { Some(on) },
+            default_receivers: if *skips_default_receivers { Some(false) } else { None },
             webhook: webhook.as_deref().map(Into::into),
             watch: watch.as_deref().map(Into::into),
         }

@@ -79,10 +79,10 @@ pub(super) async fn set_receiver(
     Path(name): Path<String>,
     body: Body<SetReceiver>,
 ) -> Result<Json<AlertSettings>, Problem> {
-    let SetReceiver { receiver, for_cluster, reason, actor } = body.validated()?;
+    let SetReceiver { receiver, for_cluster, for_jobs, reason, actor } = body.validated()?;
     let receiver = Some((&receiver.into_spec("receiver").map_err(Problem::request_faults)?).into());
     let (reason, actor) = ChangeRequest { reason, actor }.into_parts();
-    let request = api::SetReceiverRequest { name, receiver, for_cluster, reason, actor };
+    let request = api::SetReceiverRequest { name, receiver, for_cluster, for_jobs, reason, actor };
     Ok(Json((&rest.service.set_receiver(&caller, request).await?).into()))
 }
 
@@ -102,7 +102,7 @@ pub(super) async fn remove_receiver(
 ) -> Result<Json<AlertSettings>, Problem> {
     let (reason, actor) = body.validated()?.into_parts();
     let request =
-        api::SetReceiverRequest { name, receiver: None, for_cluster: false, reason, actor };
+        api::SetReceiverRequest { name, receiver: None, reason, actor, ..Default::default() };
     Ok(Json((&rest.service.set_receiver(&caller, request).await?).into()))
 }
 

@@ -189,6 +189,8 @@ const POOLS: &str = "docs/guides/pools.md";
 /// The page that sends mail, and its server.
 const BACKUP: &str = "docs/guides/backup.md";
 const MAIL_SERVER: &str = "smtp.example.org";
+/// The receivers of alerts on the pages. Their messages must not leave this machine.
+const RECEIVERS: [&str; 2] = ["https://ntfy.example.org", "https://monitor.example.org"];
 
 fn page(name: &str, mut steps: Vec<Step>) {
     for program in ["curl", "mpirun"].into_iter().filter(|it| !testkit::needs::is_in_path(it)) {
@@ -214,6 +216,9 @@ fn page(name: &str, mut steps: Vec<Step>) {
             step.command = step.command.replace(MAIL_SERVER, &smtp.words);
         }
         step.command = step.command.replace(USUAL, &api).replace(ELSEWHERE, &api);
+        for receiver in RECEIVERS {
+            step.command = step.command.replace(receiver, &format!("http://{api}"));
+        }
     }
     let results = bash(&node, &steps);
     let mut faults = String::new();

@@ -19,6 +19,15 @@ use system::blocking::in_place;
 /// Longer than one try can take.
 const TEST_TIMEOUT: Duration = Duration::from_secs(45);
 
+/// The alerts that a named receiver gets without being named by a job.
+#[derive(Clone, Copy, Debug)]
+pub struct Subscriptions {
+    /// Those about the cluster.
+    pub for_cluster: bool,
+    /// Those that registered jobs send to nobody else.
+    pub for_jobs: bool,
+}
+
 /// Lists and tests alerts, and changes their settings.
 #[derive(Clone, Copy)]
 pub struct Alerts<'a> {
@@ -89,7 +98,7 @@ impl Alerts<'_> {
         &self,
         name: String,
         target: Option<&AlertTarget>,
-        for_cluster: bool,
+        subscriptions: Subscriptions,
         because: Cause,
     ) -> Result<(), Refused> {
         if !is_simple_name(&name) {
@@ -102,7 +111,8 @@ impl Alerts<'_> {
         let set = record::SetReceiver {
             name,
             receiver: target.map(Into::into),
-            for_cluster,
+            for_cluster: subscriptions.for_cluster,
+            for_jobs: subscriptions.for_jobs,
             because: Some(because.into()),
             from: self.committer.source(),
         };

@@ -26,7 +26,7 @@ pub(super) struct Cause {
 
 pub(super) async fn find(handle: &Handle, alert: &Webhook) -> Cause {
     let mut cause = Cause::default();
-    if alert.run > 0 {
+    if alert.run > 0 && !alert.is_outline {
         let _ = tokio::time::timeout(PATIENCE, fill(&mut cause, handle, alert)).await;
     }
     cause

@@ -84,6 +84,11 @@ impl Alert {
             }
     }
 
+    /// Whether it sends a message about this kind of alert. One that starts a job tells nobody.
+    pub fn is_message_for(&self, kind: AlertKind) -> bool {
+        self.on == kind && !matches!(self.target, AlertTarget::Job(_))
+    }
+
     /// The alert as anybody may see it.
     #[must_use]
     pub fn public(&self) -> Alert {

@@ -2,6 +2,7 @@
 
 mod alerts;
 mod deadlines;
+mod default_receivers;
 mod limits;
 mod locks;
 mod overlap;

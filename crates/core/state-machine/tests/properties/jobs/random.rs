@@ -9,6 +9,7 @@ use proptest::prelude::*;
 use proto::record::{DueTick, command::Kind};
 use state_machine::{Answer, State};
 
+use super::default_receivers::set_default;
 use super::locks::locking;
 use super::support::*;
 use crate::steps::{Step, create_token, step};
@@ -25,6 +26,7 @@ enum JobStep {
     Backfill { count: u64 },
     SetLock { size: u64 },
     Lock { amount: u64 },
+    DefaultReceiver(bool),
 }
 
 const POLICIES: [Overlap; 5] =
@@ -43,6 +45,7 @@ fn job_step() -> impl Strategy<Value = JobStep> {
         2 => (0..3u64).prop_map(|count| JobStep::Backfill { count }),
         1 => (1..4u64).prop_map(|size| JobStep::SetLock { size }),
         1 => (1..3u64).prop_map(|amount| JobStep::Lock { amount }),
+        2 => prop::bool::weighted(0.8).prop_map(JobStep::DefaultReceiver),
     ]
 }
 
@@ -76,6 +79,7 @@ fn command(world: &World, step: &JobStep, next: u64) -> Option<(Kind, u64)> {
         JobStep::Backfill { count } => (backfill(next..next + count), count),
         JobStep::SetLock { size } => (set_lock("db", size), 0),
         JobStep::Lock { amount } => (locking(amount, |_| ()), 0),
+        JobStep::DefaultReceiver(is_default) => (set_default("ops", is_default), 0),
     })
 }
 

@@ -3,6 +3,7 @@
 use model::job::alerts::AlertTarget;
 use model::{Role, SecretRef};
 use node_services::Refused;
+use node_services::alerts::Subscriptions;
 use proto::api::*;
 
 use super::receivers::Receivers;
@@ -49,8 +50,12 @@ impl Service {
         let alerts = view.state.alerts();
         let named = |(name, target): (&String, &AlertTarget)| {
             let shown = if caller.may_change_all() { target.clone() } else { target.public() };
-            let for_cluster = alerts.for_cluster().contains(name);
-            NamedReceiver { name: name.clone(), receiver: Some((&shown).into()), for_cluster }
+            NamedReceiver {
+                name: name.clone(),
+                receiver: Some((&shown).into()),
+                for_cluster: alerts.for_cluster().contains(name),
+                for_jobs: alerts.for_jobs().contains(name),
+            }
         };
         let receivers = alerts.receivers().map(named).collect();
         Ok(AlertSettings { receivers, mail_server: alerts.mail_server().cloned() })
@@ -61,7 +66,7 @@ impl Service {
         caller: &Caller,
         request: SetReceiverRequest,
     ) -> Result<AlertSettings, Refused> {
-        let SetReceiverRequest { name, receiver, for_cluster, reason, actor } = request;
+        let SetReceiverRequest { name, receiver, for_cluster, for_jobs, reason, actor } = request;
         caller.require_role(Role::Operator, "set a receiver")?;
         let target = match receiver {
             Some(proto::job::Receiver {
@@ -84,9 +89,10 @@ impl Service {
             None => None,
         };
         let because = caller.cause(&actor, reason)?;
+        let subscriptions = Subscriptions { for_cluster, for_jobs };
         self.handle_for(caller)
             .alerts()
-            .set_receiver(name, target.as_ref(), for_cluster, because)
+            .set_receiver(name, target.as_ref(), subscriptions, because)
             .await?;
         self.get_alert_settings(caller).await
     }

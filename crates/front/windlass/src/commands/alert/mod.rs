@@ -16,7 +16,7 @@ const EXAMPLES: &str = "\
 Examples:
   windlass alert mail-server mail.example.org --from windlass@example.org \\
     --domain example.org
-  windlass alert set ops slack:secret:SLACK_URL
+  windlass alert set ops slack:secret:SLACK_URL --jobs --cluster
   windlass alert test ops
   windlass run --on-failure ops --on-failure ann@example.org -- ./backup
   windlass alert ls

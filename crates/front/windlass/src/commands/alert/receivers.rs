@@ -12,7 +12,7 @@ use crate::user;
 
 const EXAMPLES: &str = "\
 Examples:
-  windlass alert set ops ops@example.org --cluster
+  windlass alert set ops ops@example.org --jobs --cluster
   windlass alert set chat slack:secret:SLACK_URL --no-output
   windlass alert set pager ntfy:https://ntfy.example.org/jobs \\
     --header Authorization=secret:NTFY_TOKEN";
@@ -34,6 +34,12 @@ pub(super) struct SetArgs {
     /// `discord:`, `teams:`, `ntfy:` and `webhook:` are written like `slack:`.
     #[arg(value_parser = json::parse_receiver)]
     receiver: AlertTarget,
+    /// Also send failures and missed ticks of all jobs
+    ///
+    /// This makes it a default receiver: it gets the alerts that registered jobs send to nobody
+    /// else, without their output, and only a few for each job and hour.
+    #[arg(long)]
+    jobs: bool,
     /// Also send cluster alerts, such as a lost node
     #[arg(long)]
     cluster: bool,
@@ -70,7 +76,7 @@ fn header(text: &str) -> Result<(String, TextOrSecret), String> {
 }
 
 pub(super) async fn set(client: &Client, args: SetArgs) -> Result<(), Failure> {
-    let SetArgs { named, mut receiver, cluster, headers, secret, output, no_output } = args;
+    let SetArgs { named, mut receiver, jobs, cluster, headers, secret, output, no_output } = args;
     match &mut receiver {
         AlertTarget::Webhook(webhook) => {
             webhook.headers = headers;
@@ -83,27 +89,43 @@ pub(super) async fn set(client: &Client, args: SetArgs) -> Result<(), Failure> {
         AlertTarget::Mail { output, .. } => *output = !no_output,
         AlertTarget::Receiver(_) | AlertTarget::Job(_) => {}
     }
-    let also = if cluster { ", also for alerts about the cluster" } else { "" };
+    let also = subscriptions(jobs, cluster);
     let done = format!("{0}: set{also}; `windlass alert test {0}` tries it", named.name);
-    change(client, named, Some(receiver), cluster, done).await
+    let request = SetReceiverRequest {
+        receiver: Some((&receiver).into()),
+        for_cluster: cluster,
+        for_jobs: jobs,
+        ..SetReceiverRequest::default()
+    };
+    change(client, named, request, done).await
+}
+
+/// What a receiver gets without being named by a job, as the end of a sentence.
+fn subscriptions(for_jobs: bool, for_cluster: bool) -> &'static str {
+    match (for_jobs, for_cluster) {
+        (true, true) => ", also for all jobs and the cluster",
+        (true, false) => ", also for all jobs",
+        (false, true) => ", also for the cluster",
+        (false, false) => "",
+    }
 }
 
 pub(super) async fn remove(client: &Client, args: RemoveArgs) -> Result<(), Failure> {
     let done = format!("{}: removed", args.name);
-    change(client, args, None, false, done).await
+    change(client, args, SetReceiverRequest::default(), done).await
 }
 
 async fn change(
     client: &Client,
     RemoveArgs { name, reason, json }: RemoveArgs,
-    receiver: Option<AlertTarget>,
-    for_cluster: bool,
+    request: SetReceiverRequest,
     done: String,
 ) -> Result<(), Failure> {
-    let what =
-        format!("{} the receiver `{name}`", if receiver.is_some() { "set" } else { "remove" });
-    let receiver = receiver.as_ref().map(Into::into);
-    let request = SetReceiverRequest { name, receiver, for_cluster, reason, actor: user::actor() };
+    let what = format!(
+        "{} the receiver `{name}`",
+        if request.receiver.is_some() { "set" } else { "remove" }
+    );
+    let request = SetReceiverRequest { name, reason, actor: user::actor(), ..request };
     let settings = client.jobs().set_receiver(request).await;
     let settings = settings.map_err(|status| client.failure(&what, &status))?.into_inner();
     if json { out::json(&json::AlertSettings::from(&settings)) } else { out::line(done) }
@@ -121,7 +143,7 @@ pub(super) async fn list(client: &Client, args: ListArgs) -> Result<(), Failure>
         Table::new(&[("NAME", Align::Left), ("RECEIVER", Align::Left)]).without_truncation();
     for named in receivers {
         let target = named.receiver.and_then(|receiver| AlertTarget::try_from(receiver).ok());
-        let also = if named.for_cluster { ", also for the cluster" } else { "" };
+        let also = subscriptions(named.for_jobs, named.for_cluster);
         table.row(vec![
             named.name,
             target.map(|target| format!("{target}{also}")).unwrap_or_default(),

@@ -200,7 +200,7 @@ fn run_warns_of_a_schedule_that_one_node_can_stop_silently() {
         let output = node.windlass(&[&run, more, &["--", "true"]].concat());
         let shown = output.to_string();
         done(output);
-        shown.contains("nobody is notified; add `--pending-timeout")
+        shown.contains("only a default receiver is notified; add `--pending-timeout")
     };
     assert!(warns(&[]) && !warns(&["--pending-timeout", "1h"]));
 }

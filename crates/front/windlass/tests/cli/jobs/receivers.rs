@@ -217,6 +217,31 @@ fn operators_name_receivers_and_anybody_uses_them() {
 }
 
 #[test]
+fn a_default_receiver_hears_of_all_registered_jobs_but_reads_nothing_of_theirs() {
+    let (node, hook) = (Home::new().up(), Hook::new());
+    let rest = format!(
+        "schedule: {FAR}\nparams: {{key: MARKER}}\ntasks: [{{script: 'echo MARKER >&2; exit 3'}}]"
+    );
+    apply(&node, &format!("name: loud\n{rest}"));
+    apply(&node, &format!("name: quiet\ndefault_receivers: false\n{rest}"));
+    apply(&node, "name: absent\ntasks: [{command: [/MARKER]}]");
+    assert!(done(line(&node, "job show quiet")).contains("default_receivers: false"));
+    done(line(&node, &format!("alert set ops {} --jobs --output", hook.url)));
+    assert_eq!(line(&node, "alert receivers --json").json()["for_jobs"][0], "ops");
+
+    line(&node, "run -- false");
+    run_tick(&node, "quiet");
+    run_tick(&node, "loud");
+    let first = hook.answer(200).body;
+    line(&node, "run absent");
+    let second = hook.answer(200).body;
+    assert_eq!(first["text"], "loud: run 3 failed: exit code 3");
+    assert_eq!(second["text"], "absent: run 4 could not start");
+    assert!(!format!("{first}{second}").contains("MARKER"), "{first}{second}");
+    ended(&node, 2);
+}
+
+#[test]
 fn jobs_start_one_another_but_never_in_a_circle() {
     let node = Home::new().up();
     let job = |name: &str, next: &str| {

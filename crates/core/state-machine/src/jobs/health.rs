@@ -1,0 +1,163 @@
+//! How the runs of a registered job have ended, and what the default receivers know of that.
+//!
+//! History has the same ends. But it forgets them, differs between nodes, and is too slow to be
+//! searched for each job at each scrape of the metrics.
+
+use model::{RunId, TaskState};
+use proto::record::SnapshotJobHealth;
+
+use crate::run::Run;
+
+/// For this long after a message to the default receivers, a job sends no other of its kind.
+const QUIET_MS: u64 = 3_600_000;
+/// How many characters of the summary of a failure are kept.
+const SUMMARY_CHARS_MAX: usize = 300;
+
+/// The latest ends of a job's runs, however those were started.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct JobHealth {
+    /// The latest end.
+    pub last_end: Option<RunEnd>,
+    /// When a run last succeeded, Unix milliseconds.
+    pub succeeded_ms: Option<u64>,
+    /// The number of runs that have failed since then. Canceled runs do not count.
+    pub failures: u32,
+    /// The run that has failed last.
+    pub last_failure: Option<RunFailure>,
+    /// When the default receivers got the last alert, unless they have been told of a recovery since.
+    alerted_ms: Option<u64>,
+    /// When they were last told of a recovery.
+    recovered_ms: Option<u64>,
+    /// The number of alerts that were held back since their last message.
+    unsent: u32,
+}
+
+/// The end of a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RunEnd {
+    /// Its final state.
+    pub state: TaskState,
+    /// When it ended, Unix milliseconds.
+    pub ended_ms: u64,
+    /// The time since the start of its first process; 0 if none has started.
+    pub duration_ms: u64,
+}
+
+/// A run that has failed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RunFailure {
+    /// The run.
+    pub run: RunId,
+    /// Whether it has ended before any process started.
+    pub could_not_start: bool,
+    /// How it has ended. This may quote its command.
+    pub summary: String,
+}
+
+impl JobHealth {
+    /// Notes the end of a run.
+    pub(crate) fn note_end(&mut self, run: RunId, last: &Run, now_ms: u64) {
+        let verdict = last.verdict();
+        let state = if last.canceled.is_some() && verdict.state != TaskState::Succeeded {
+            TaskState::Canceled
+        } else {
+            verdict.state
+        };
+        let has_started = last.started_us > 0;
+        let duration_ms =
+            if has_started { now_ms.saturating_sub(last.started_us / 1_000) } else { 0 };
+        self.last_end = Some(RunEnd { state, ended_ms: now_ms, duration_ms });
+
+        match state {
+            TaskState::Canceled => {}
+            TaskState::Succeeded => {
+                self.succeeded_ms = Some(now_ms);
+                self.failures = 0;
+            }
+            _ => {
+                self.failures = self.failures.saturating_add(1);
+                self.last_failure = Some(RunFailure {
+                    run,
+                    could_not_start: state == TaskState::Dead && !has_started,
+                    summary: verdict.summary.chars().take(SUMMARY_CHARS_MAX).collect(),
+                });
+            }
+        }
+    }
+
+    /// Whether the last message to the default receivers was not a recovery.
+    pub(crate) fn has_alerted(&self) -> bool {
+        self.alerted_ms.is_some()
+    }
+
+    /// Decides whether an alert is sent to the default receivers. If so, it returns the number of
+    /// those that were held back before it.
+    ///
+    /// The first alert after a recovery is always sent, so that the last message about a failing job
+    /// never says that it works. It is the recoveries that are held back when a job flaps.
+    pub(crate) fn admit_alert(&mut self, now_ms: u64) -> Option<u32> {
+        if is_recent(self.alerted_ms, now_ms) {
+            self.unsent = self.unsent.saturating_add(1);
+            return None;
+        }
+        self.alerted_ms = Some(now_ms);
+        Some(std::mem::take(&mut self.unsent))
+    }
+
+    /// The same for a recovery. One that is held back is sent with a later success.
+    pub(crate) fn admit_recovery(&mut self, now_ms: u64) -> Option<u32> {
+        if is_recent(self.recovered_ms, now_ms) {
+            return None;
+        }
+        self.alerted_ms = None;
+        self.recovered_ms = Some(now_ms);
+        Some(std::mem::take(&mut self.unsent))
+    }
+
+    pub(crate) fn to_message(&self) -> SnapshotJobHealth {
+        let failure = self.last_failure.as_ref();
+        SnapshotJobHealth {
+            last_state: self.last_end.map(|end| end.state.to_string()).unwrap_or_default(),
+            last_ended_ms: self.last_end.map_or(0, |end| end.ended_ms),
+            last_duration_ms: self.last_end.map_or(0, |end| end.duration_ms),
+            succeeded_ms: self.succeeded_ms,
+            failures: self.failures,
+            failed_run: failure.map_or(0, |failure| failure.run.0),
+            could_not_start: failure.is_some_and(|failure| failure.could_not_start),
+            failure_summary: failure.map(|failure| failure.summary.clone()).unwrap_or_default(),
+            alerted_ms: self.alerted_ms,
+            recovered_ms: self.recovered_ms,
+            unsent: self.unsent,
+        }
+    }
+
+    pub(crate) fn from_message(item: SnapshotJobHealth) -> Result<JobHealth, &'static str> {
+        let last_end = match item.last_state.as_str() {
+            "" => None,
+            name => Some(RunEnd {
+                state: name.parse().map_err(|_| "the last run of a job has an unknown state")?,
+                ended_ms: item.last_ended_ms,
+                duration_ms: item.last_duration_ms,
+            }),
+        };
+        let last_failure = (item.failed_run > 0).then_some(RunFailure {
+            run: RunId(item.failed_run),
+            could_not_start: item.could_not_start,
+            summary: item.failure_summary,
+        });
+        Ok(JobHealth {
+            last_end,
+            succeeded_ms: item.succeeded_ms,
+            failures: item.failures,
+            last_failure,
+            alerted_ms: item.alerted_ms,
+            recovered_ms: item.recovered_ms,
+            unsent: item.unsent,
+        })
+    }
+}
+
+/// A time may lie ahead after the cluster's time was set back. That must not silence a job for long.
+fn is_recent(at_ms: Option<u64>, now_ms: u64) -> bool {
+    at_ms.is_some_and(|at_ms| at_ms.abs_diff(now_ms) < QUIET_MS)
+}

@@ -1,0 +1,162 @@
+//! Tells the default receivers of the alerts that a registered job sends to nobody, and of its recovery.
+//!
+//! They hear of the jobs of all owners, and anybody may read their chat. So a message has only what
+//! every user may see of a job: its name, a tick, a run, a state and an exit code. It must never have
+//! an error's text, which can quote a command or a parameter.
+
+use model::definition::{AlertKind, AlertTarget};
+use model::{JobDefinition, JobId, Moment, RunId, TaskState};
+use proto::record::Webhook;
+
+use super::Scheduler;
+use super::dispatch::{alert_of_end, enqueue};
+use crate::context::Context;
+use crate::run::Run;
+use crate::state::State;
+
+impl Scheduler<'_> {
+    /// Passes on an alert of the schedule, unless that sends messages of this kind itself.
+    pub(super) fn tell_default_receivers(
+        &mut self,
+        kind: AlertKind,
+        tick: Moment,
+        run: Option<RunId>,
+        outline: String,
+    ) {
+        if self.sends_messages(kind) {
+            return;
+        }
+        let message = Webhook {
+            schedule: self.id.name.to_string(),
+            kind: kind.to_string(),
+            tick_ms: tick.at_ms,
+            run: run.map_or(0, |run| run.0),
+            summary: outline,
+            ..Webhook::default()
+        };
+        alert(self.state, self.context, &self.definition, message);
+    }
+
+    /// Whether the schedule has receivers of its own for messages of this kind.
+    pub(super) fn sends_messages(&self, kind: AlertKind) -> bool {
+        self.definition.alerts_of(self.spec()).any(|alert| alert.is_message_for(kind))
+    }
+}
+
+/// Follows up on the end of a registered job's run, after its schedule has. For the run of a tick,
+/// that has already decided about an alert.
+pub(super) fn run_ended(
+    state: &mut State,
+    context: &Context,
+    id: &JobId,
+    run: RunId,
+    last: &Run,
+    is_tick: bool,
+) {
+    let Some(job) = state.jobs.get(id) else { return };
+    let Some((kind, _)) = alert_of_end(run, last) else { return };
+    let tick_ms = last.spec.source.as_ref().map_or(0, |source| source.tick_ms);
+    let message = Webhook { tick_ms, run: run.0, ..Webhook::default() };
+
+    if kind == AlertKind::Failed {
+        let is_told = is_tick || last.spec.alerts.iter().any(|alert| alert.is_message_for(kind));
+        if !is_told && !state.alerts.for_jobs.is_empty() {
+            let definition = job.current().definition();
+            let summary = outline_of_failure(run, last);
+            alert(
+                state,
+                context,
+                &definition,
+                Webhook { kind: kind.to_string(), summary, ..message },
+            );
+        }
+        return;
+    }
+
+    // The success of one schedule says nothing about another.
+    let has_recovered = job.health.as_ref().is_some_and(|health| health.has_alerted())
+        && !job.schedules.iter().any(|schedule| schedule.is_alerting);
+    if has_recovered {
+        let definition = job.current().definition();
+        let source = if is_tick { last.spec.source.as_deref() } else { None };
+        let message = Webhook {
+            schedule: source.map(|source| source.schedule.clone()).unwrap_or_default(),
+            kind: AlertKind::Recovered.to_string(),
+            summary: format!("run {run} succeeded"),
+            ..message
+        };
+        recover(state, context, &definition, message);
+    }
+}
+
+/// Passes on a failure that belongs to no run, unless the job sends messages about failures itself.
+pub(crate) fn job_failed(
+    state: &mut State,
+    context: &Context,
+    definition: &JobDefinition,
+    outline: String,
+) {
+    let kind = AlertKind::Failed;
+    if !definition.alerts().any(|(_, alert)| alert.is_message_for(kind)) {
+        let message = Webhook { kind: kind.to_string(), summary: outline, ..Webhook::default() };
+        alert(state, context, definition, message);
+    }
+}
+
+/// How a run has failed, in words that anybody may read.
+pub(super) fn outline_of_failure(run: RunId, last: &Run) -> String {
+    let verdict = last.verdict();
+    match verdict.state {
+        TaskState::Dead if last.started_us == 0 => format!("run {run} could not start"),
+        TaskState::Failed => format!("run {run} failed: exit code {}", verdict.exit_code),
+        state => format!("run {run} ended as {state}"),
+    }
+}
+
+/// Sends an alert to the default receivers, unless the job has opted out or has just sent them one.
+fn alert(state: &mut State, context: &Context, definition: &JobDefinition, message: Webhook) {
+    if state.alerts.for_jobs.is_empty() || definition.skips_default_receivers {
+        return;
+    }
+    let Some(health) = state.jobs.health_mut(&definition.id()) else { return };
+    if let Some(unsent) = health.admit_alert(context.now_ms) {
+        send(state, context, definition, message, unsent);
+    }
+}
+
+fn recover(state: &mut State, context: &Context, definition: &JobDefinition, message: Webhook) {
+    let Some(health) = state.jobs.health_mut(&definition.id()) else { return };
+    let Some(unsent) = health.admit_recovery(context.now_ms) else { return };
+
+    let is_told = definition.alerts().any(|(_, alert)| alert.is_message_for(AlertKind::Recovered));
+    if !is_told && !definition.skips_default_receivers {
+        send(state, context, definition, message, unsent);
+    }
+}
+
+fn send(
+    state: &mut State,
+    context: &Context,
+    definition: &JobDefinition,
+    mut message: Webhook,
+    unsent: u32,
+) {
+    if unsent > 0 {
+        message.summary += &format!("; alerts held back since the last message: {unsent}");
+    }
+    for name in state.alerts.for_jobs.clone() {
+        let target = AlertTarget::Receiver(name);
+        let webhook = Webhook {
+            job: definition.id().to_string(),
+            owner: definition.job.owner.clone(),
+            raised_ms: context.now_ms,
+            url: target.receiver(),
+            receiver: Some((&target).into()),
+            is_outline: true,
+            ..message.clone()
+        };
+        if let Err(error) = enqueue(state, &webhook) {
+            state.alerts.note_end(&webhook, &error, context.now_ms);
+        }
+    }
+}

@@ -1,0 +1,189 @@
+//! What default receivers are told about registered jobs, and what a job remembers of its runs.
+
+use model::definition::AlertKind::{self, Failed, Missed};
+use model::definition::{Alert, AlertTarget};
+use model::{JobDefinition, Source, TaskState, level};
+use proto::job::{NotStarted, not_started, outcome::Ending};
+use proto::record::{self, command::Kind};
+use state_machine::jobs::JobHealth;
+use state_machine::{Answer, Refusal};
+
+use super::support::*;
+use crate::steps::report;
+use crate::world::{World, rendered, restored};
+
+const HOUR_MS: u64 = 3_600_000;
+
+pub(super) fn set_default(name: &str, for_jobs: bool) -> Kind {
+    let receiver = Some((&AlertTarget::mail("ops@example.org")).into());
+    let set = record::SetReceiver { name: name.into(), receiver, for_jobs, ..Default::default() };
+    Kind::SetReceiver(Box::new(set))
+}
+
+/// The job is registered before there is a default receiver.
+fn with_default(definition: &JobDefinition) -> World {
+    let mut world = World::with_job(definition);
+    world.accept(set_default("ops", true));
+    world
+}
+
+fn to(on: AlertKind, receiver: &str) -> Alert {
+    Alert::new(on, AlertTarget::Receiver(receiver.into()))
+}
+
+/// The messages that wait, each as its receiver, its kind and its run.
+fn waiting(world: &World) -> Vec<String> {
+    let all = world.state.webhooks().after(0);
+    all.map(|one| format!("{} {} {}", one.url.trim_start_matches("receiver:"), one.kind, one.run))
+        .collect()
+}
+
+fn run_tick(world: &mut World, how: u8) {
+    world.tick([world.schedule().until_ms / 1_000 + 1]);
+    world.end(world.state.last_run().0, how);
+}
+
+/// Runs the job outside of a schedule. Without a source, it only has the job's name.
+fn run_by_hand(world: &mut World, source: Option<Source>, how: u8) {
+    let mut job = job("nightly").job;
+    job.source = source.map(Box::new);
+    let job = proto::encode_job(&job);
+    world.accept(Kind::SubmitJob(record::SubmitJob { job, ..Default::default() }));
+    world.end(world.state.last_run().0, how);
+}
+
+fn refuse_start(world: &mut World, run: u64) {
+    world.place(run, 1);
+    let Some(Kind::Report(mut ended)) = report(&world.state, 0, 0, FAILURE, false) else {
+        unreachable!()
+    };
+    let refused = NotStarted { kind: not_started::Kind::NotFound.into(), ..Default::default() };
+    ended.ends[0].outcome.as_mut().unwrap().ending = Some(Ending::NotStarted(refused));
+    world.accept(Kind::Report(ended));
+}
+
+fn health(world: &World) -> &JobHealth {
+    world.nightly().unwrap().health.as_deref().unwrap()
+}
+
+#[test]
+fn a_default_receiver_hears_of_failures_missed_ticks_deadlines_and_recoveries() {
+    let mut world = with_default(&nightly(|_| {}));
+    world.tick_with_deadline(1, 2_500);
+    world.tick([2]);
+    world.time_ms += HOUR_MS;
+    look(&mut world, 2_500);
+    world.time_ms += HOUR_MS;
+    world.end(1, FAILURE);
+    run_tick(&mut world, SUCCESS);
+    run_tick(&mut world, SUCCESS);
+    assert_eq!(waiting(&world), ["ops missed 1", "ops late 1", "ops failed 1", "ops recovered 2"]);
+    assert!(world.state.webhooks().after(0).all(|one| one.is_outline));
+}
+
+#[test]
+fn it_gets_only_the_kinds_that_the_job_sends_to_nobody() {
+    let cleans_up = Alert::new(Failed, AlertTarget::Job("absent".parse().unwrap()));
+    for (own, expected) in [
+        (to(Failed, "ann"), "ann failed 1"),
+        (to(Failed, "ops"), "ops failed 1"),
+        (to(Missed, "ann"), "ops failed 1"),
+        (cleans_up, "ops failed 1"),
+    ] {
+        let mut world = with_default(&nightly(|schedule| schedule.alerts = vec![own]));
+        run_tick(&mut world, FAILURE);
+        assert_eq!(waiting(&world), [expected]);
+    }
+}
+
+#[test]
+fn a_job_can_opt_out_or_ask_for_patience_and_a_receiver_can_stop_being_a_default() {
+    let quiet = JobDefinition { skips_default_receivers: true, ..nightly(|_| {}) };
+    let patient = nightly(|schedule| schedule.alert_after_failures = 2);
+    for (definition, is_default) in [(quiet, true), (patient, true), (nightly(|_| {}), false)] {
+        let mut world = with_default(&definition);
+        world.accept(set_default("ops", is_default));
+        run_tick(&mut world, FAILURE);
+        run_tick(&mut world, SUCCESS);
+        assert_eq!(waiting(&world), [""; 0]);
+    }
+}
+
+#[test]
+fn a_job_that_keeps_failing_sends_one_message_an_hour() {
+    let mut world = with_default(&nightly(|_| {}));
+    (0..20).for_each(|_| run_tick(&mut world, FAILURE));
+    assert_eq!(waiting(&world), ["ops failed 1"]);
+
+    world.time_ms += HOUR_MS;
+    run_tick(&mut world, FAILURE);
+    let summary = &world.state.webhooks().after(1).next().unwrap().summary;
+    assert_eq!(summary, "run 21 failed: exit code 1; alerts held back since the last message: 19");
+}
+
+#[test]
+fn a_job_that_flaps_sends_few_messages_and_never_ends_on_a_false_recovery() {
+    let mut world = with_default(&nightly(|_| {}));
+    for _ in 0..10 {
+        run_tick(&mut world, FAILURE);
+        run_tick(&mut world, SUCCESS);
+    }
+    assert_eq!(waiting(&world), ["ops failed 1", "ops recovered 2", "ops failed 3"]);
+
+    world.time_ms += HOUR_MS;
+    run_tick(&mut world, SUCCESS);
+    assert_eq!(waiting(&world)[3..], ["ops recovered 21"]);
+}
+
+#[test]
+fn all_runs_of_a_job_count_but_no_other_run_with_its_name() {
+    let mut world = with_default(&job("nightly"));
+    run_by_hand(&mut world, None, FAILURE);
+    assert!(world.nightly().unwrap().health.is_none());
+
+    let source = Source { version: 1, ..Source::default() };
+    run_by_hand(&mut world, Some(source.clone()), FAILURE);
+    run_by_hand(&mut world, Some(source), SUCCESS);
+    assert_eq!(waiting(&world), ["ops failed 2", "ops recovered 3"]);
+}
+
+#[test]
+fn a_success_outside_of_a_failing_schedule_is_no_recovery() {
+    let mut world = with_default(&nightly(|_| {}));
+    run_tick(&mut world, FAILURE);
+    run_by_hand(&mut world, Some(Source { version: 1, ..Source::default() }), SUCCESS);
+    assert_eq!(waiting(&world), ["ops failed 1"]);
+}
+
+#[test]
+fn health_outlasts_a_cancel_a_new_version_and_a_snapshot() {
+    let mut world = with_default(&nightly(|_| {}));
+    run_tick(&mut world, SUCCESS);
+    let succeeded_ms = Some(world.time_ms);
+    world.tick([2]);
+    refuse_start(&mut world, 2);
+    assert_eq!(world.state.webhooks().after(0).next().unwrap().summary, "run 2 could not start");
+    world.tick([3]);
+    world.accept(cancel(3));
+    world.accept(apply(&nightly(|schedule| schedule.alert_after_failures = 5)));
+
+    let kept = health(&world);
+    assert_eq!((kept.succeeded_ms, kept.failures), (succeeded_ms, 1));
+    assert_eq!(kept.last_end.unwrap().state, TaskState::Canceled);
+    assert!(kept.last_failure.as_ref().unwrap().could_not_start);
+    let read = restored(&world.state, 100);
+    assert_eq!(rendered(&read), rendered(&world.state));
+    assert!(read.jobs() == world.state.jobs() && read.alerts() == world.state.alerts());
+}
+
+#[test]
+fn default_receivers_are_few_and_need_their_level() {
+    let mut world = World::with_node();
+    let early = world.apply_at(level::JOB_HEALTH - 1, set_default("ops", true), (1, 1));
+    assert!(matches!(early[0], Answer::Refused(_)), "{early:?}");
+
+    (0..16).for_each(|at| drop(world.accept(set_default(&format!("ops{at}"), true))));
+    world.accept(set_default("ops0", true));
+    let refusal = world.refuse(set_default("another", true));
+    assert_eq!(refusal, Refusal::Full { what: "default receivers" });
+}
