@@ -56,6 +56,12 @@ named_enum! {
         ForwardingBehind = "forwarding_behind",
         /// The command of `--on-leader` fails.
         HookFailing = "hook_failing",
+        /// A control node has no key for some secrets.
+        SecretsUnreadable = "secrets_unreadable",
+        /// Registered jobs are pinned to a node that is not in the cluster.
+        JobsOrphaned = "jobs_orphaned",
+        /// The runs of a schedule cannot start, or keep failing.
+        ScheduleFailing = "schedule_failing",
         /// A schedule starts no runs, although nobody has paused it.
         ScheduleStopped = "schedule_stopped",
         /// A tick waits for another one that needs a repair.

@@ -1,8 +1,8 @@
 //! Builds the findings of `doctor`.
 //!
 //! All fields but `detail` may be published. So they must only ever contain fixed words, numbers,
-//! versions, and the names and ids of nodes, schedules and tokens. Any other text goes through
-//! [`Finding::quoting`].
+//! versions, and the names and ids of nodes, jobs, schedules and tokens. Any other text goes
+//! through [`Finding::quoting`].
 
 use model::FindingKind;
 

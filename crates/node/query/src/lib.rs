@@ -43,6 +43,7 @@ pub mod sharing;
 pub mod slurm;
 pub mod snapshot;
 mod status;
+pub mod stranded;
 pub mod summary;
 #[cfg(test)]
 mod tests;

@@ -2,8 +2,8 @@
 
 use serde_json::Value;
 
-use crate::jobs::{done, line, read, write};
-use crate::node::Home;
+use crate::jobs::{apply, done, line, read, set_secret, write};
+use crate::node::{Home, Node};
 use crate::rest::client::Call;
 
 const MARKER: &str = "MARKER";
@@ -89,6 +89,105 @@ fn a_schedule_is_named_for_as_long_as_a_quota_refuses_its_runs() {
 
     done(line(&node, "quota set --default --runs 100"));
     assert!(finding(&line(&node, "doctor --json").json(), "schedule_stopped").is_none());
+}
+
+#[test]
+fn a_schedule_is_named_while_its_runs_cannot_start_or_keep_failing() {
+    let node = Home::new().up();
+    let failing = || finding(&line(&node, "doctor --json").json(), "schedule_failing").cloned();
+    let tick_of = |task: &str| {
+        apply(&node, &format!("name: report\nschedule: {{at: 2099-01-01 00:00}}\ntasks: [{task}]"));
+        let run = done(line(&node, "schedule run report"));
+        line(&node, &format!("wait {run}"));
+    };
+
+    tick_of("{command: [/MARKER]}");
+    let found = failing().unwrap();
+    assert_eq!(found["summary"], "schedule report could not start its latest run");
+    assert_eq!(found["command"], "windlass why 1");
+    assert!(line(&node, "doctor").stdout().contains(MARKER));
+    let token = done(line(&node, "token create eve --role submitter --run-as nobody"));
+    let mut of_eve = node.command(&["doctor"]);
+    let shown = of_eve.env("WINDLASS_TOKEN", token.trim());
+    let shown = String::from_utf8(shown.output().unwrap().stdout).unwrap();
+    assert!(shown.contains("schedule report") && !shown.contains(MARKER), "{shown}");
+
+    for script in ["true", "false"] {
+        tick_of(&format!("{{script: '{script}'}}"));
+        assert_eq!(failing(), None);
+    }
+    tick_of("{script: 'false'}");
+    assert_eq!(failing().unwrap()["summary"], "schedule report has failed 2 times in a row");
+    done(line(&node, "schedule pause report"));
+    assert_eq!(failing(), None);
+}
+
+#[test]
+fn a_schedule_is_named_if_no_node_suits_its_runs() {
+    let node = Home::new().up_with(&["--label", "rack=7"]);
+    for (name, more) in [("one", ""), ("each", ", each_node: true")] {
+        let task = format!("{{script: 'true', nodes: {{constraints: [rack=7]}}{more}}}");
+        apply(&node, &format!("name: {name}\nschedule: {{at: 2099-01-01 00:00}}\ntasks: [{task}]"));
+    }
+
+    let node = node.crash().up_with(&["--label", "rack=8"]);
+    testkit::until("the node has its new label", || {
+        line(&node, "node status alpha").stdout().contains("rack=8")
+    });
+    done(line(&node, "schedule run one"));
+    line(&node, "schedule run each");
+    let page = line(&node, "doctor").stdout();
+    assert!(page.contains("schedule one cannot start run 1, which fits on no node"), "{page}");
+    assert!(page.contains("schedule each cannot start its runs, because its tasks lack"), "{page}");
+}
+
+#[test]
+fn jobs_that_are_pinned_to_a_removed_node_are_named() {
+    // The simplest second node is a processor.
+    let (node, other) = (Home::new().up(), Home::new().up_as("other", "2", &[]));
+    let token = done(line(&other, "token create alpha --role submitter --run-as nobody"));
+    set_secret(&node, "n1", &token);
+    done(line(&node, &format!("node add http://{}/processor --name n1 --secret n1", other.api())));
+    for (name, nodes) in [
+        ("pinned", "--on n1"),
+        ("either", "--on n1 --on alpha"),
+        ("both", "--each-node --on n1 --on alpha"),
+    ] {
+        done(line(&node, &format!("run --every 24h --name {name} {nodes} -- true")));
+    }
+    let orphaned = || finding(&line(&node, "doctor --json").json(), "jobs_orphaned").cloned();
+    assert_eq!(orphaned(), None);
+
+    let removed = line(&node, "node rm n1 --force -y --json");
+    assert_eq!(removed.json()["orphaned_jobs"], serde_json::json!(["both", "pinned"]));
+    assert!(removed.to_string().contains("2 jobs are pinned to the removed node: both, pinned"));
+    let summary = "jobs both, pinned are pinned to node n1, which is not in the cluster";
+    assert_eq!(orphaned().unwrap()["summary"], summary);
+
+    done(line(&node, "job rm both"));
+    done(line(&node, "job rm pinned"));
+    assert_eq!(orphaned(), None);
+}
+
+#[test]
+fn secrets_without_their_key_are_named_until_that_is_back() {
+    let node = Home::new().up();
+    let unreadable =
+        |node: &Node| finding(&line(node, "doctor --json").json(), "secrets_unreadable").cloned();
+    set_secret(&node, "password", "MARKER-secret");
+    done(line(&node, "run --every 24h --name own --secret-file KEY=secret -- true"));
+    assert_eq!(unreadable(&node), None);
+
+    let keys = read(&node, "data/secrets.key");
+    let home = node.crash();
+    std::fs::remove_file(home.path().join("data/secrets.key")).unwrap();
+    let restored = home.up();
+    let found = unreadable(&restored).unwrap();
+    assert_eq!(found["summary"], "no key in `secrets.key` of node alpha opens 2 secrets");
+    assert!(line(&restored, "doctor").stdout().contains("KEY of job own, password"));
+
+    write(&restored, "data/secrets.key", &(read(&restored, "data/secrets.key") + &keys));
+    assert_eq!(unreadable(&restored), None);
 }
 
 #[test]

@@ -29,6 +29,8 @@ pub(super) struct Evidence {
     pub(super) survey: Survey,
     /// Why this node has given up its journal.
     pub(super) disk_fault: Option<String>,
+    /// The secrets that this node's keys do not open.
+    pub(super) unreadable_secrets: Vec<String>,
     pub(super) is_on_etcd: bool,
     pub(super) etcd_outage: Option<String>,
 

@@ -7,6 +7,8 @@ mod evidence;
 mod findings;
 
 mod cluster;
+mod failing;
+mod jobs;
 mod machine;
 mod network;
 mod schedules;
@@ -52,8 +54,12 @@ pub struct Doctor<'a> {
 impl Doctor<'_> {
     /// The findings with their details.
     pub async fn diagnose(&self) -> Diagnosis {
-        let evidence = Box::pin(self.gather()).await;
-        let mut findings = system::blocking::in_place(|| examine(&evidence)).into_list();
+        let mut evidence = Box::pin(self.gather()).await;
+        let mut findings = system::blocking::in_place(|| {
+            let keys = &self.parts.stores.secrets;
+            evidence.unreadable_secrets = jobs::unreadable_secrets(&evidence.view.state, keys);
+            examine(&evidence).into_list()
+        });
         let omitted = findings.len().saturating_sub(LISTED_MAX) as u32;
         findings.truncate(LISTED_MAX);
 
@@ -73,7 +79,7 @@ impl Doctor<'_> {
         if evidence.leader.is_none() {
             return Troubles::new();
         }
-        system::blocking::in_place(|| examine(&evidence)).into_troubles(&evidence)
+        system::blocking::in_place(|| examine_nodes(&evidence)).into_troubles(&evidence)
     }
 
     async fn gather(&self) -> Evidence {
@@ -123,14 +129,26 @@ impl Doctor<'_> {
     }
 }
 
-/// Runs all checks. Later ones leave out what an earlier one has explained.
+/// Runs all checks.
 fn examine(evidence: &Evidence) -> Findings {
+    let mut found = examine_nodes(evidence);
+    // Without a leader, the state may be old.
+    if evidence.leader.is_some() {
+        jobs::check(evidence, &mut found);
+        failing::check(evidence, &mut found);
+        schedules::check(evidence, &mut found);
+        tokens::check(evidence, &mut found);
+    }
+    found
+}
+
+/// Runs the checks that can raise alerts. The leader repeats them every few seconds, so none reads
+/// all jobs. Later ones leave out what an earlier one has explained.
+fn examine_nodes(evidence: &Evidence) -> Findings {
     let mut found = Findings::default();
     // Without a leader, the state may be old and no worker is connected.
     if evidence.leader.is_some() {
         workers::check(evidence, &mut found);
-        schedules::check(evidence, &mut found);
-        tokens::check(evidence, &mut found);
     }
     cluster::check(evidence, &mut found);
     vitals::check(evidence, &mut found);

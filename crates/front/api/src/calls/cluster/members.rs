@@ -2,8 +2,11 @@
 
 use std::time::Duration;
 
-use model::{MemberState, Role, Roles};
-use node_services::{AuthorityCertificate, ClusterStatus, MemberStatus, NewJoinToken, Refused};
+use model::{FindingKind, MemberState, Observer, Role, Roles, Sight};
+use node_services::query::jobs::sight_of_job;
+use node_services::{
+    AuthorityCertificate, ClusterStatus, MemberStatus, NewJoinToken, Refused, View,
+};
 use proto::api::*;
 
 use crate::auth::caller::Caller;
@@ -28,10 +31,18 @@ impl Service {
         let mut diagnosis = self.handle.doctor().diagnose().await;
         // Only an admin may list tokens.
         if caller.role < Role::Admin {
-            diagnosis.findings.retain(|found| found.kind != model::FindingKind::TokenExceedsRole);
+            diagnosis.findings.retain(|found| found.kind != FindingKind::TokenExceedsRole);
         }
         if !request.details {
             diagnosis.remove_details();
+        }
+
+        let view = self.handle.state().applied_view();
+        let observer = caller.observer();
+        for found in &mut diagnosis.findings {
+            if is_about_hidden_job(&view, &observer, found) {
+                found.detail = None;
+            }
         }
         Ok(diagnosis)
     }
@@ -182,4 +193,14 @@ fn member_to_message(status: &ClusterStatus, member: &MemberStatus) -> ClusterMe
         drained: member.drained,
         heard: None,
     }
+}
+
+/// Whether the detail of a finding may quote a command or a variable that is kept from the observer.
+fn is_about_hidden_job(view: &View, observer: &Observer, found: &Finding) -> bool {
+    if found.kind == FindingKind::SecretsUnreadable {
+        return observer.narrowing.hides_any();
+    }
+    let Some(schedule) = &found.schedule else { return false };
+    let job = schedule.split_once(':').map_or(schedule.as_str(), |(job, _)| job);
+    found.kind == FindingKind::ScheduleFailing && sight_of_job(view, observer, job) < Sight::Details
 }

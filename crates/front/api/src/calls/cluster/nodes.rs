@@ -11,6 +11,9 @@ use crate::calls::convert;
 /// Elements of a node in one response.
 const ELEMENTS_MAX: usize = 100;
 
+/// The most orphaned jobs that the removal of a node names.
+const ORPHANS_MAX: usize = 1_000;
+
 impl Service {
     pub(crate) async fn list_nodes(&self, caller: &Caller) -> Result<ListNodesResponse, Refused> {
         let hearsay = self.handle.hearsay();
@@ -111,7 +114,17 @@ impl Service {
         let cause = caller.cause(&actor, reason)?;
         let (node, returned) =
             self.handle_for(caller).maintenance().remove(&id, force, cause).await?;
-        Ok(RemoveNodeResponse { node: Some(node), returned })
+
+        let view = self.handle.state().applied_view();
+        let orphaned = system::blocking::in_place(|| {
+            node_services::query::stranded::orphaned_by(&view.state, node.node_id(), &node.name)
+        });
+        Ok(RemoveNodeResponse {
+            node: Some(node),
+            returned,
+            orphaned_jobs: orphaned.iter().take(ORPHANS_MAX).map(ToString::to_string).collect(),
+            orphaned_jobs_total: orphaned.len() as u64,
+        })
     }
 
     /// The status of a node. Attempts that the node has not started for a long time count as

@@ -19,8 +19,8 @@ const entry = (state, kind, title, detail, action) => html`<li>
 
 const said = (text) => text && html`<${Message} text=${text} />`;
 
-function ofFinding({ node, schedule, summary, detail, repair, command }) {
-  let [kind, page] = ["cluster", ["cluster"]];
+function ofFinding({ kind: found, node, schedule, summary, detail, repair, command }) {
+  let [kind, page] = found === "jobs_orphaned" ? ["job", ["jobs"]] : ["cluster", ["cluster"]];
   // Nodes that share a name are called NAME@ID.
   if (node) [kind, page] = ["node", ["nodes", node.split("@").at(-1)]];
   if (schedule) [kind, page] = ["schedule", ["schedules", schedule]];
@@ -28,9 +28,13 @@ function ofFinding({ node, schedule, summary, detail, repair, command }) {
   return entry("failed", kind, title, html`${said(repair)}: <code>${printable(command)}</code>`);
 }
 
-/** The problems of `windlass doctor`. A blocked schedule has the entry of its tick, which says more. */
-const ofCluster = (findings) =>
-  findings.filter(({ kind, is_problem }) => is_problem && kind !== "schedule_blocked").map(ofFinding);
+/** The problems of `windlass doctor`, unless the entry of a waiting tick or of a failing job says more. */
+function ofCluster(findings, failing = []) {
+  const hasEntry = ({ kind, schedule }) =>
+    kind === "schedule_blocked" ||
+    (kind === "schedule_failing" && failing.some(({ job }) => job === schedule.split(":")[0]));
+  return findings.filter((finding) => finding.is_problem && !hasEntry(finding)).map(ofFinding);
+}
 
 const ofApproval = (one) =>
   entry(
@@ -141,7 +145,7 @@ export function Outage({ findings }) {
 
 export function Attention({ day, findings, alerts, pools, showsAll }) {
   const kinds = [
-    ofCluster(findings),
+    ofCluster(findings, day.failing),
     day.approvals.map(ofApproval),
     day.failing.map(ofJob),
     day.backfills.map(ofBackfill),

@@ -2,7 +2,7 @@
 
 use client::{Client, Target};
 use model::NodeState;
-use proto::api::{GetNodeRequest, NodeStatus, RemoveNodeRequest};
+use proto::api::{GetNodeRequest, NodeStatus, RemoveNodeRequest, RemoveNodeResponse};
 
 use crate::failure::Failure;
 use crate::show::table::printable;
@@ -25,7 +25,8 @@ Long tasks prolong that wait (see `windlass cluster outlast`), so drain it first
 
 A removed node no longer belongs to the cluster: its certificates are not
 accepted, and its vote goes to another control node. To come back, it needs an
-empty data directory and a join token.
+empty data directory and a join token. The command names the registered jobs
+that are pinned to the node, and so cannot succeed any more.
 
 With `--force` for a node that is not connected, you confirm that its machine is
 off. Long tasks and those with `--on-lost wait` then start elsewhere too, and
@@ -92,6 +93,9 @@ pub(in crate::commands) async fn execute(args: Args, target: Target) -> Result<u
     };
     let answer = answer.map_err(|status| client.failure(&what, &status))?.into_inner();
 
+    if let Some(warning) = orphans(&answer) {
+        out::note(warning);
+    }
     if json {
         out::json(&json::Removed::from(&answer))?;
         return Ok(0);
@@ -104,6 +108,23 @@ pub(in crate::commands) async fn execute(args: Args, target: Target) -> Result<u
         count => format!("{name} is removed; {count} attempts are released"),
     })?;
     Ok(0)
+}
+
+/// The warning about the jobs that are pinned to the removed node, if there are any.
+fn orphans(answer: &RemoveNodeResponse) -> Option<String> {
+    let mut names = printable(&answer.orphaned_jobs.join(", "));
+    let unnamed = answer.orphaned_jobs_total.saturating_sub(answer.orphaned_jobs.len() as u64);
+    if unnamed > 0 {
+        names = format!("{names} and {unnamed} more");
+    }
+    let subject = match answer.orphaned_jobs_total {
+        0 => return None,
+        1 => "1 job is".to_owned(),
+        count => format!("{count} jobs are"),
+    };
+    Some(format!(
+        "warning: {subject} pinned to the removed node: {names}; apply each with another node, or remove it with `windlass job rm`"
+    ))
 }
 
 fn question(node: &NodeStatus) -> String {

@@ -1,0 +1,79 @@
+//! Finds the work for which the cluster has no node, however long it waits.
+//!
+//! A node that is only lost, drained or degraded still counts here, since it is expected back.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use model::{JobId, JobSpec, NodeId, TaskSpec};
+use state_machine::{Demand, Misfit, Node, Room, Run, State};
+
+/// The registered jobs that are pinned to nodes which are not in the cluster, by the names that they use for those.
+pub fn orphaned_jobs(state: &State) -> BTreeMap<String, BTreeSet<JobId>> {
+    orphaned_among(state, state.nodes().values().map(|node| &**node))
+}
+
+/// The registered jobs that the removal of a node orphans. The state may still have that node.
+pub fn orphaned_by(state: &State, removed: NodeId, name: &str) -> BTreeSet<JobId> {
+    let others = state.nodes().values().filter(|node| node.id != removed);
+    let by_name = orphaned_among(state, others.map(|node| &**node)).into_iter();
+    let of_node = by_name.filter(|(used, _)| used == name || used.parse() == Ok(removed));
+    of_node.flat_map(|(_, jobs)| jobs).collect()
+}
+
+fn orphaned_among<'a>(
+    state: &State,
+    nodes: impl Iterator<Item = &'a Node>,
+) -> BTreeMap<String, BTreeSet<JobId>> {
+    let (names, ids): (BTreeSet<&str>, BTreeSet<NodeId>) =
+        nodes.map(|node| (node.name.as_str(), node.id)).unzip();
+    let is_known =
+        |name: &str| names.contains(name) || name.parse().is_ok_and(|id| ids.contains(&id));
+
+    let mut orphaned = BTreeMap::<String, BTreeSet<JobId>>::new();
+    for (id, job) in state.jobs().iter().filter(|(_, job)| job.current().names_nodes) {
+        for task in &job.current().definition().job.tasks {
+            let missing = Vec::from_iter(task.nodes.names.iter().filter(|name| !is_known(name)));
+            let needs_all = task.each_node.as_ref().is_some_and(|each| !each.allow_absent);
+            if !needs_all && missing.len() < task.nodes.names.len() {
+                continue;
+            }
+            for name in missing {
+                orphaned.entry(name.clone()).or_default().insert(id.clone());
+            }
+        }
+    }
+    orphaned
+}
+
+/// Whether a run has a queued task that is too large for all nodes and pools, or whose constraints none meets.
+pub fn fits_nowhere(state: &State, run: &Run) -> bool {
+    let mut tasks = run.spec.tasks.iter().zip(run.tasks.iter());
+    tasks.any(|(spec, task)| {
+        !task.queued.is_empty() && spec.each_node.is_none() && is_unfit(state, &run.spec, spec)
+    })
+}
+
+fn is_unfit(state: &State, job: &JobSpec, task: &TaskSpec) -> bool {
+    let requirements = task.requirements();
+    let demand = Demand::new(job, task, requirements.as_deref());
+    let names = &task.nodes.names;
+    let is_candidate =
+        |node: &&Node| names.is_empty() || names.iter().any(|name| node.is_named(name));
+    let never_fits = |node: &Node| {
+        matches!(
+            Room::empty(node).fit(&demand, 1),
+            Err(Misfit::Constraint(_)
+                | Misfit::NotAsked
+                | Misfit::Unsupported(_)
+                | Misfit::TooSmall
+                | Misfit::TooSmallForHeadroom
+                | Misfit::TooFew(_))
+        )
+    };
+
+    // Without any candidate the job is orphaned, which says more.
+    let mut candidates = state.nodes().values().map(|node| &**node).filter(is_candidate).peekable();
+    candidates.peek().is_some()
+        && candidates.all(never_fits)
+        && crate::pools::suitable(state, demand).next().is_none()
+}
