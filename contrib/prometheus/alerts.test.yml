@@ -218,3 +218,62 @@ tests:
             exp_annotations:
               summary: "The pool gpu has a problem with its provider"
               description: "`windlass pool ls` shows it."
+
+  - interval: 1m
+    input_series:
+      - series: windlass_job_consecutive_failures{job="windlass", instance="a", name="backup"}
+        values: 0+0x20 1+0x20
+      - series: windlass_job_consecutive_failures{job="windlass", instance="b", name="backup"}
+        values: 0+0x20 1+0x20
+      - series: windlass_job_consecutive_failures{job="windlass", instance="a", name="flaky"}
+        values: 0+0x23 1+0x3 0+0x13
+    alert_rule_test:
+      - {alertname: WindlassJobFailing, eval_time: 21m, exp_alerts: []}
+      - alertname: WindlassJobFailing
+        eval_time: 26m
+        exp_alerts:
+          - exp_labels: {job: windlass, name: backup, severity: warning}
+            exp_annotations:
+              summary: "The job backup has failed"
+              description: "`windlass why backup` shows the reason."
+
+  # The nightly job fails for the second time, and the weekly one for the first.
+  - interval: 1m
+    input_series:
+      - series: windlass_job_last_success_timestamp_seconds{job="windlass", instance="a", name="nightly"}
+        values: 0+0x41
+      - series: windlass_job_last_end_timestamp_seconds{job="windlass", instance="a", name="nightly"}
+        values: 86400+0x20 172800+0x20
+      - series: windlass_job_consecutive_failures{job="windlass", instance="a", name="nightly"}
+        values: 1+0x20 2+0x20
+      - series: windlass_job_last_success_timestamp_seconds{job="windlass", instance="a", name="weekly"}
+        values: 0+0x41
+      - series: windlass_job_last_end_timestamp_seconds{job="windlass", instance="a", name="weekly"}
+        values: 0+0x20 604800+0x20
+      - series: windlass_job_consecutive_failures{job="windlass", instance="a", name="weekly"}
+        values: 0+0x20 1+0x20
+    alert_rule_test:
+      - {alertname: WindlassJobFailingForDays, eval_time: 20m, exp_alerts: []}
+      - alertname: WindlassJobFailingForDays
+        eval_time: 21m
+        exp_alerts:
+          - exp_labels: {job: windlass, name: nightly, severity: critical}
+            exp_annotations:
+              summary: "The job nightly keeps failing, and has not succeeded for more than 36 hours"
+              description: "`windlass why nightly` shows the reason."
+
+  - interval: 1m
+    input_series:
+      - series: windlass_jobs_omitted{job="windlass", instance="a", state="failing"}
+        values: 0+0x20 3+0x20
+      - series: windlass_jobs_omitted{job="windlass", instance="a", state="other"}
+        values: 500+0x41
+    alert_rule_test:
+      - {alertname: WindlassFailingJobsOmitted, eval_time: 21m, exp_alerts: []}
+      - alertname: WindlassFailingJobsOmitted
+        eval_time: 26m
+        exp_alerts:
+          - exp_labels: {job: windlass, severity: critical}
+            exp_annotations:
+              summary: "More jobs are failing than the metrics can name"
+              description: "Run `windlass doctor`."

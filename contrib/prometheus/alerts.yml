@@ -115,3 +115,29 @@ groups:
         annotations:
           summary: "The pool {{ $labels.pool }} has a problem with its provider"
           description: "`windlass pool ls` shows it."
+
+      - alert: WindlassJobFailing
+        expr: max by (job, name) (windlass_job_consecutive_failures) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The job {{ $labels.name }} has failed"
+          description: "`windlass why {{ $labels.name }}` shows the reason."
+
+      - alert: WindlassJobFailingForDays
+        expr: |
+          max by (job, name) (windlass_job_last_end_timestamp_seconds)
+            - max by (job, name) (windlass_job_last_success_timestamp_seconds) > 36 * 3600
+          and max by (job, name) (windlass_job_consecutive_failures) > 1
+        labels: {severity: critical}
+        annotations:
+          summary: "The job {{ $labels.name }} keeps failing, and has not succeeded for more than 36 hours"
+          description: "`windlass why {{ $labels.name }}` shows the reason."
+
+      - alert: WindlassFailingJobsOmitted
+        expr: max by (job) (windlass_jobs_omitted{state="failing"}) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "More jobs are failing than the metrics can name"
+          description: "Run `windlass doctor`."

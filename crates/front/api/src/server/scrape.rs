@@ -10,6 +10,7 @@ use http::HeaderMap;
 use http::header::CONTENT_TYPE;
 use model::Role;
 use node_services::Refused;
+use node_services::metrics::JobGauges;
 
 use super::text_format::{MEDIA_TYPE, text_format};
 use crate::auth::caller::Caller;
@@ -44,7 +45,10 @@ async fn scrape(
     let mut cluster = service.handle.cluster_gauges().await;
     cluster.api_certificate_expires_s = tls.and_then(|tls| tls.expires_s());
 
-    let text = service.handle.metrics().text(cluster);
+    let view = service.handle.state().applied_view();
+    let jobs = system::blocking::in_place(|| JobGauges::new(view.state.jobs(), &caller.observer()));
+
+    let text = service.handle.metrics().text(cluster, jobs);
     let text =
         text.map_err(|error| Refused::failed(format!("cannot write the metrics: {error}")))?;
     Ok(match choose(&headers, &FORMS) {

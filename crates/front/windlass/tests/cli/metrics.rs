@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
+use crate::jobs::{apply, line, write};
 use crate::node::{Home, Node};
 
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/reference/metrics.md");
@@ -126,9 +127,41 @@ fn work_is_counted() {
     assert_eq!(count("batch_commands"), count("commit_seconds"), "counted once, with the commit");
     assert!(count("journal_sync_seconds") >= count("commit_seconds"));
     assert!((0.0..600.0).contains(&value(&text, "windlass_supervisor_silent_seconds")));
+
+    // The labels of a family show only in its series.
+    apply(&node, "name: nightly\ntasks: [{script: 'true'}]");
+    line(&node, "run nightly");
+    let text = metrics(&node);
     the_dashboard_asks_for_what_there_is(&text);
     the_alert_rules_ask_for_what_there_is(&text);
     the_page_lists_every_metric(&text);
+}
+
+#[test]
+fn the_last_ends_of_a_registered_job_outlast_a_restart() {
+    let node = Home::new().up();
+    let of_job = |node: &Node, name: &str| {
+        value(&metrics(node), &format!("windlass_job_{name}{{name=\"nightly\"}}"))
+    };
+    apply(&node, "name: nightly\ntasks: [{script: 'sleep 0.1; test ! -e broken'}]");
+    assert!(!metrics(&node).contains("nightly"));
+
+    let before_s = system::now_s() as f64;
+    line(&node, "run nightly");
+    let success_s = of_job(&node, "last_success_timestamp_seconds");
+    assert!((before_s - 5.0..before_s + 600.0).contains(&success_s), "{success_s}");
+    assert_eq!(of_job(&node, "last_end_timestamp_seconds"), success_s);
+    write(&node, "broken", "");
+    line(&node, "run nightly");
+
+    let node = node.crash().up();
+    assert_eq!(of_job(&node, "last_success_timestamp_seconds"), success_s);
+    assert!(of_job(&node, "last_end_timestamp_seconds") > success_s);
+    assert!((0.05..600.0).contains(&of_job(&node, "last_duration_seconds")));
+    assert_eq!(of_job(&node, "consecutive_failures"), 1.0);
+    let text = metrics(&node);
+    assert_eq!(value(&text, "windlass_job_last_result{name=\"nightly\",state=\"failed\"}"), 1.0);
+    assert_eq!(value(&text, "windlass_jobs_omitted{state=\"failing\"}"), 0.0);
 }
 
 #[test]

@@ -2,12 +2,13 @@
 //!
 //! Counters are incremented where the work is done, at the cost of an atomic addition. Anything
 //! that can be looked up, such as the length of the queue, is only computed when the metrics are
-//! read. Metrics must never take a lock on a hot path, nor use names chosen by users as labels: all
-//! label values are known in advance.
+//! read. Metrics must never take a lock on a hot path, nor have labels with an unlimited number of
+//! values.
 
 mod buckets;
 mod cluster;
 mod gauges;
+mod jobs;
 mod pools;
 mod registrar;
 mod schedules;
@@ -22,6 +23,7 @@ pub use buckets::SECONDS;
 use buckets::SIZES;
 pub use cluster::ClusterGauges;
 pub use gauges::Gauges;
+pub use jobs::JobGauges;
 use prometheus_client::encoding::text;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::histogram::Histogram;
@@ -137,9 +139,10 @@ impl Metrics {
     }
 
     /// All metrics in the OpenMetrics text format.
-    pub fn text(&self, cluster: ClusterGauges) -> Result<String, fmt::Error> {
+    pub fn text(&self, cluster: ClusterGauges, jobs: JobGauges) -> Result<String, fmt::Error> {
         let mut of_cluster = Registry::with_prefix(PREFIX);
         of_cluster.register_collector(Box::new(cluster));
+        of_cluster.register_collector(Box::new(jobs));
 
         let mut all = String::new();
         let registry = self.registry.lock().unwrap_or_else(PoisonError::into_inner);
