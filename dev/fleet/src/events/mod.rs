@@ -4,6 +4,7 @@
 //! have recovered by then: the round waits for that, and checks it.
 
 mod clone;
+mod deleted_user;
 mod guides;
 mod key_rotation;
 mod lasting_faults;
@@ -50,6 +51,7 @@ pub(crate) const UNDER_ANY_LOAD: &[&Event] = &[
 /// The events that submit and judge their own work. A whole round has them once, on an idle fleet.
 pub(crate) const WITH_OWN_WORK: &[&Event] = &[
     &guides::EVENT,
+    &deleted_user::EVENT,
     &outages::SWITCH,
     &outages::HEAD_REBOOT,
     &outages::HEAD_OFF,
