@@ -138,6 +138,11 @@ proptest! {
             let own = range.filter(|second| seconds.insert(*second)).count();
             prop_assert_eq!(own as u64, entry.count, "{:?}", entry);
         }
+        // A pause keeps the ticks that were blocked when it began.
+        let paused = world.nightly().map(|job| &job.schedules[0]).filter(|one| one.paused.is_some());
+        for kept in paused.iter().flat_map(|schedule| schedule.blocked.iter()) {
+            prop_assert!(seconds.insert(kept.tick.at_ms / 1_000), "{:?}", kept);
+        }
         prop_assert_eq!(seconds, (1..next).collect::<BTreeSet<_>>());
 
         let mut second = State::new();
