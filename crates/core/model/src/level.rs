@@ -184,5 +184,7 @@ levels! {
         /// A drain can be planned or concern one GPU, a task can run on a drained node, and a run of a registered
         /// job remembers the nodes that it was aimed at.
         MAINTENANCE,
+        /// Tasks stay away from a node that lacks their directory, and a start that hangs is no usage.
+        SHARED_DIRECTORIES,
     }
 }

@@ -8,7 +8,7 @@ use std::fmt;
 
 use crate::gpus::GpuSet;
 use crate::named_enum;
-use crate::repairs::{REBOOT, RESTART, SHOW_INODES, SHOW_SPACE};
+use crate::repairs::{REBOOT, RESTART, SHOW_INODES, SHOW_MOUNTS, SHOW_SPACE};
 use crate::unfit_for::UnfitFor;
 
 named_enum! {
@@ -36,6 +36,14 @@ named_enum! {
         ServiceDown = "service_down",
         /// That service works, but gives no answer about a job.
         JobUnanswered = "job_unanswered",
+        /// A directory that tasks need does not respond.
+        DirectoryHangs = "directory_hangs",
+        /// Such a directory returns errors, such as a stale file handle.
+        DirectoryFails = "directory_fails",
+        /// A working directory does not exist there.
+        DirectoryMissing = "directory_missing",
+        /// A task keeps failing on one GPU, and works on another.
+        GpuFails = "gpu_fails",
         /// A process survives SIGKILL.
         Unkillable = "unkillable",
         /// It is shutting down.
@@ -66,6 +74,15 @@ impl FaultKind {
             repair: Some((advice, command)),
         };
         let of_node = |words, repair| FaultTraits { words, unfit_for: UnfitFor::AllWork, repair };
+        let of_part = |words, repair| FaultTraits {
+            words,
+            unfit_for: UnfitFor::Nothing,
+            repair: Some(repair),
+        };
+        let check_mount = (
+            "repair the file server, or mount the directory again; the node then recovers by itself",
+            SHOW_MOUNTS,
+        );
         let check_disk =
             "look for errors with `dmesg`; a reboot checks the disk and mounts it again";
 
@@ -98,6 +115,16 @@ impl FaultKind {
                 Some(("restart the node, which loses its attempts", RESTART)),
             ),
             Self::HealthCommand => of_node("its health command", None),
+            Self::DirectoryHangs => of_part("a directory does not respond", check_mount),
+            Self::DirectoryFails => of_part("a directory returns errors", check_mount),
+            Self::DirectoryMissing => of_part(
+                "a directory is missing",
+                ("mount or create it there, unless it belongs to other nodes only", SHOW_MOUNTS),
+            ),
+            Self::GpuFails => of_part(
+                "tasks keep failing on a GPU",
+                ("check that GPU; the node offers it again after a pause", "nvidia-smi"),
+            ),
             Self::Leaving => of_node("it is being taken down", None),
             Self::ServiceDown | Self::TooOld => of_node("", None),
             Self::JobUnanswered | Self::Unkillable | Self::Other => {
@@ -138,6 +165,7 @@ impl NodeFault {
             UnfitFor::Nothing
             | UnfitFor::DiskSpace
             | UnfitFor::Directory(_)
+            | UnfitFor::MissingDirectory { .. }
             | UnfitFor::ContainerEngine
             | UnfitFor::Gpu(_) => false,
             UnfitFor::DataDisk | UnfitFor::AllWork => true,
@@ -169,15 +197,22 @@ impl fmt::Display for NodeFault {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeCondition {
     faults: Vec<NodeFault>,
+    /// The directories that tasks have not found. They degrade no node, because any user can mistype one.
+    missing: Vec<NodeFault>,
 }
 
 impl NodeCondition {
     /// The most directories and engines of one node that placement considers.
-    const UNMET_NEEDS_MAX: usize = 32;
+    pub const UNMET_NEEDS_MAX: usize = 64;
 
     /// All faults, the likely cause first.
     pub fn faults(&self) -> &[NodeFault] {
         &self.faults
+    }
+
+    /// The faults, and after them the missing directories.
+    pub fn reports(&self) -> impl Iterator<Item = &NodeFault> {
+        self.faults.iter().chain(&self.missing)
     }
 
     /// Whether there is any fault.
@@ -204,9 +239,10 @@ impl NodeCondition {
 
     /// The disk space, the directories and the engine that the node cannot provide, sorted.
     pub fn unmet_needs(&self) -> Vec<UnfitFor> {
-        let all = self.faults.iter().map(|fault| &fault.unfit_for);
+        let all = self.reports().map(|fault| &fault.unfit_for);
         let needs = all.filter(|one| {
-            matches!(one, UnfitFor::DiskSpace | UnfitFor::Directory(_) | UnfitFor::ContainerEngine)
+            one.directory().is_some()
+                || matches!(one, UnfitFor::DiskSpace | UnfitFor::ContainerEngine)
         });
         BTreeSet::from_iter(needs).into_iter().take(Self::UNMET_NEEDS_MAX).cloned().collect()
     }
@@ -226,7 +262,7 @@ impl NodeCondition {
         let with_start = |fault: NodeFault| {
             let is_same =
                 |known: &&NodeFault| known.kind == fault.kind && known.unfit_for == fault.unfit_for;
-            let known = self.faults.iter().find(is_same);
+            let known = self.reports().find(is_same);
             NodeFault { since_ms: known.map_or(now_ms, |known| known.since_ms), ..fault }
         };
         let updated: NodeCondition = found.into_iter().map(with_start).collect();
@@ -239,15 +275,16 @@ impl NodeCondition {
 
 impl FromIterator<NodeFault> for NodeCondition {
     fn from_iter<I: IntoIterator<Item = NodeFault>>(faults: I) -> NodeCondition {
-        let mut faults: Vec<NodeFault> = faults.into_iter().collect();
+        let (missing, mut faults): (Vec<NodeFault>, Vec<NodeFault>) =
+            faults.into_iter().partition(|fault| fault.unfit_for.is_missing_directory());
         faults.sort_by_key(|fault| fault.kind);
-        NodeCondition { faults }
+        NodeCondition { faults, missing }
     }
 }
 
 impl From<NodeFault> for NodeCondition {
     fn from(fault: NodeFault) -> NodeCondition {
-        NodeCondition { faults: vec![fault] }
+        NodeCondition::from_iter([fault])
     }
 }
 

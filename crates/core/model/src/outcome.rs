@@ -45,6 +45,9 @@ pub enum NotStarted {
     Transient(String),
     /// The directory of users does not answer. Unlike a shortage, that never uses up the element's attempts.
     Postponed(String),
+    /// The start has hung, or needs a directory that hangs or is stale on the node. The command has not run and never
+    /// will. That uses up no attempts either, and counts against the node. History keeps it as `Transient`.
+    Unreachable(String),
 }
 
 /// Why an attempt was stopped before it ended by itself.
@@ -231,12 +234,20 @@ impl Outcome {
         matches!(self.ending, Ending::NotStarted(NotStarted::NoDirectory(_)))
     }
 
+    /// Whether the node has given up the start, because a file system hangs or is stale.
+    pub fn is_unreachable(&self) -> bool {
+        matches!(self.ending, Ending::NotStarted(NotStarted::Unreachable(_)))
+    }
+
+    /// Whether the start is tried again without a limit.
+    pub fn is_postponed(&self) -> bool {
+        self.is_unreachable() || matches!(self.ending, Ending::NotStarted(NotStarted::Postponed(_)))
+    }
+
     /// Whether the start failed because of a temporary shortage, so that it can be retried.
     pub fn is_transient(&self) -> bool {
-        matches!(
-            self.ending,
-            Ending::NotStarted(NotStarted::Transient(_) | NotStarted::Postponed(_))
-        ) && self.stopped.is_none()
+        let is_shortage = matches!(self.ending, Ending::NotStarted(NotStarted::Transient(_)));
+        (is_shortage || self.is_postponed()) && self.stopped.is_none()
     }
 
     /// A short description: `exit code 3`, `signal 9 (SIGKILL)`, `not found: …`.
@@ -273,7 +284,8 @@ impl Outcome {
                 | NotStarted::Refused(why)
                 | NotStarted::NoDirectory(why)
                 | NotStarted::Transient(why)
-                | NotStarted::Postponed(why),
+                | NotStarted::Postponed(why)
+                | NotStarted::Unreachable(why),
             ) => why.clone(),
             Ending::Gone if !self.remote.interruption.is_empty() => {
                 format!("interrupted: {}", self.remote.interruption)

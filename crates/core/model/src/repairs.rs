@@ -12,6 +12,8 @@ pub const SHOW_LOG: &str = "journalctl --unit windlass --lines 50";
 pub const SHOW_SPACE: &str = "df -h DATA_DIR";
 /// Shows the free inodes of a data disk.
 pub const SHOW_INODES: &str = "df -i DATA_DIR";
+/// Shows the mounts of a machine, without touching any.
+pub const SHOW_MOUNTS: &str = "cat /proc/mounts";
 /// Shows the control nodes.
 pub const SHOW_CLUSTER: &str = "windlass cluster status";
 /// Reboots a machine.

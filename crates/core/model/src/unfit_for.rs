@@ -17,6 +17,14 @@ pub enum UnfitFor {
     DiskSpace,
     /// Work that needs this absolute directory, or something below it.
     Directory(String),
+    /// The same for a directory that does not exist on the node. It may just be mistyped, so the work is kept away
+    /// only after another node was seen to have it, and never if it has no choice of nodes.
+    MissingDirectory {
+        /// The first part of a working directory that is missing.
+        path: String,
+        /// Whether its parent looks like a mount point without its file system.
+        is_unmounted: bool,
+    },
     /// Work with an image.
     ContainerEngine,
     /// Work on the GPU with this number. The node offers its other GPUs.
@@ -33,6 +41,10 @@ impl UnfitFor {
             ("data_disk", "") => Some(Self::DataDisk),
             ("disk_space", "") => Some(Self::DiskSpace),
             ("directory", path) => Some(Self::Directory(path.to_owned())),
+            (kind @ ("missing" | "unmounted"), path) => Some(Self::MissingDirectory {
+                path: path.to_owned(),
+                is_unmounted: kind == "unmounted",
+            }),
             ("container_engine", "") => Some(Self::ContainerEngine),
             ("gpu", number) => number.parse().ok().map(Self::Gpu),
             ("all_work", "") => Some(Self::AllWork),
@@ -44,8 +56,9 @@ impl UnfitFor {
     pub fn includes(&self, task: &TaskSpec) -> bool {
         match self {
             Self::Nothing | Self::Gpu(_) => false,
-            Self::Directory(directory) => {
-                paths_on_node(task).any(|path| is_within(path, directory))
+            Self::MissingDirectory { .. } if has_no_choice(task) => false,
+            Self::Directory(_) | Self::MissingDirectory { .. } => {
+                paths_on_node(task).any(|path| self.covers(path))
             }
             Self::DiskSpace => !task.may_use_disk_reserve(),
             Self::ContainerEngine => !task.container.image.is_empty(),
@@ -53,11 +66,31 @@ impl UnfitFor {
         }
     }
 
+    /// The directory that this work needs, if it is defined by one.
+    pub fn directory(&self) -> Option<&str> {
+        match self {
+            Self::Directory(path) | Self::MissingDirectory { path, .. } => Some(path),
+            _ => None,
+        }
+    }
+
+    /// Whether a path is the directory of this work, or below it.
+    pub fn covers(&self, path: &str) -> bool {
+        self.directory().is_some_and(|directory| is_within(path, directory))
+    }
+
+    /// Whether it is about a directory that does not exist on the node.
+    pub fn is_missing_directory(&self) -> bool {
+        matches!(self, Self::MissingDirectory { .. })
+    }
+
     /// The words for this work; `None` if it is all work or none.
     pub fn some_work(&self) -> Option<String> {
         match self {
             Self::Nothing | Self::DataDisk | Self::AllWork => None,
-            Self::Directory(directory) => Some(format!("tasks that need `{directory}`")),
+            Self::Directory(path) | Self::MissingDirectory { path, .. } => {
+                Some(format!("tasks that need `{path}`"))
+            }
             Self::DiskSpace => Some("tasks that have files or could run elsewhere".to_owned()),
             Self::ContainerEngine => Some("tasks with an image".to_owned()),
             Self::Gpu(number) => Some(format!("tasks from GPU {number}")),
@@ -73,11 +106,19 @@ impl fmt::Display for UnfitFor {
             Self::DataDisk => f.write_str("data_disk"),
             Self::DiskSpace => f.write_str("disk_space"),
             Self::Directory(path) => write!(f, "directory:{path}"),
+            Self::MissingDirectory { path, is_unmounted: false } => write!(f, "missing:{path}"),
+            Self::MissingDirectory { path, is_unmounted: true } => write!(f, "unmounted:{path}"),
             Self::ContainerEngine => f.write_str("container_engine"),
             Self::Gpu(number) => write!(f, "gpu:{number}"),
             Self::AllWork => f.write_str("all_work"),
         }
     }
+}
+
+/// Whether a task has to run on each of certain nodes.
+fn has_no_choice(task: &TaskSpec) -> bool {
+    let named = task.nodes.names.len() as u64;
+    task.each_node.is_some() || (1..=task.at_once()).contains(&named)
 }
 
 /// The paths that the node has to open to start a task. What its command opens later is not known.

@@ -68,6 +68,8 @@ pub struct Node {
     pub degraded: Option<String>,
     /// The directories and the engine that it cannot provide, by its own report; no task that needs one is placed on it.
     pub unmet_needs: Vec<UnfitFor>,
+    /// The directories that it reports as missing. Those that another node was seen to have are also in `unmet_needs`.
+    pub missing_directories: Vec<UnfitFor>,
     /// The reboot, if a task that reboots it is placed there; nothing else is placed on it then.
     pub reboot: Option<Reboot>,
     /// Since when it has taken no work, for whatever reasons, Unix milliseconds. 0 if it takes work,

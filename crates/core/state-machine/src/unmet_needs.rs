@@ -16,6 +16,12 @@ impl Node {
         self.unmet_needs.iter().find(|need| need.includes(task))
     }
 
+    /// What it has last reported that it cannot provide, sorted.
+    pub fn reported_needs(&self) -> Vec<UnfitFor> {
+        let all = self.unmet_needs.iter().chain(&self.missing_directories).cloned();
+        BTreeSet::from_iter(all).into_iter().collect()
+    }
+
     /// Whether it takes work or is only drained for others, and no fault keeps this task away.
     pub fn takes_work_like(&self, task: &TaskSpec) -> bool {
         let is_open = self.takes_work() || (task.nodes.allow_drained && self.is_only_drained());
@@ -39,7 +45,16 @@ impl State {
         self.unmet_needs.iter().filter(|need| need.includes(task)).cloned().collect()
     }
 
-    /// Stores what a node cannot provide.
+    /// Stores a node's report of what it cannot provide. A missing directory that is new keeps no work away yet.
+    pub(crate) fn set_reported_needs(&mut self, id: NodeId, mut needs: Vec<UnfitFor>) {
+        let Some(node) = self.node_mut(id) else { return };
+        node.missing_directories =
+            needs.iter().filter(|need| need.is_missing_directory()).cloned().collect();
+        needs.retain(|need| !need.is_missing_directory() || node.unmet_needs.contains(need));
+        self.set_unmet_needs(id, needs);
+    }
+
+    /// Stores which needs keep work away from a node.
     pub(crate) fn set_unmet_needs(&mut self, id: NodeId, needs: Vec<UnfitFor>) {
         if self.node(id).is_none_or(|node| node.unmet_needs == needs) {
             return;

@@ -92,7 +92,8 @@ pub fn enter(command: impl Iterator<Item = OsString>) -> ExitCode {
             NotStarted::Refused(why)
             | NotStarted::NoDirectory(why)
             | NotStarted::Transient(why)
-            | NotStarted::Postponed(why),
+            | NotStarted::Postponed(why)
+            | NotStarted::Unreachable(why),
         ) => (why, 125),
         Err(NotStarted::Withdrawn) => return ExitCode::from(125),
     };

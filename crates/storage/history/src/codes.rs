@@ -80,9 +80,9 @@ pub(crate) fn write_ending(out: &mut Encoder, ending: &Ending) {
         Ending::NotStarted(NotStarted::Refused(why) | NotStarted::NoDirectory(why)) => {
             (7, None, Some(why))
         }
-        Ending::NotStarted(NotStarted::Transient(why) | NotStarted::Postponed(why)) => {
-            (8, None, Some(why))
-        }
+        Ending::NotStarted(
+            NotStarted::Transient(why) | NotStarted::Postponed(why) | NotStarted::Unreachable(why),
+        ) => (8, None, Some(why)),
     };
     out.number(code);
     if let Some(number) = number {

@@ -22,7 +22,7 @@ impl ConditionFields {
     pub fn new(condition: &NodeCondition, crowding: Option<Crowding>) -> ConditionFields {
         let no_task = |why| Crowding { tasks_max: 0, why, ..Crowding::default() };
         ConditionFields {
-            faults: condition.faults().iter().map(Into::into).collect(),
+            faults: condition.reports().map(Into::into).collect(),
             degraded: condition.to_string(),
             crowding: condition.why_no_work().map(no_task).or(crowding),
         }
@@ -105,7 +105,11 @@ mod tests {
     #[test]
     fn a_fault_of_a_part_arrives_whole_and_leaves_its_node_open_for_the_previous_release() {
         let home = UnfitFor::Directory("/home".to_owned());
-        for unfit_for in [home, UnfitFor::ContainerEngine, UnfitFor::Gpu(1)] {
+        let missing =
+            |is_unmounted| UnfitFor::MissingDirectory { path: "/a:b".into(), is_unmounted };
+        for unfit_for in
+            [home, missing(false), missing(true), UnfitFor::ContainerEngine, UnfitFor::Gpu(1)]
+        {
             let fault = NodeFault::new(FaultKind::Other, "a cause").keeping_away(unfit_for);
             let condition = NodeCondition::from(fault);
             let sent = supervisor::Condition::new(&condition, None);

@@ -139,7 +139,8 @@ impl From<Outcome> for job::Outcome {
         use job::not_started::Kind;
         use job::outcome::Ending as Wire;
 
-        let is_postponed = matches!(outcome.ending, Ending::NotStarted(NotStarted::Postponed(_)));
+        let is_postponed = outcome.is_postponed();
+        let is_unreachable = outcome.is_unreachable();
         let lacks_directory = outcome.lacks_directory();
         let not_started = |kind: Kind, why| {
             Wire::NotStarted(job::NotStarted {
@@ -147,6 +148,7 @@ impl From<Outcome> for job::Outcome {
                 why,
                 is_postponed,
                 lacks_directory,
+                is_unreachable,
             })
         };
         let ending = match outcome.ending {
@@ -159,9 +161,9 @@ impl From<Outcome> for job::Outcome {
                 NotStarted::Refused(why) | NotStarted::NoDirectory(why) => {
                     not_started(Kind::Refused, why)
                 }
-                NotStarted::Transient(why) | NotStarted::Postponed(why) => {
-                    not_started(Kind::Transient, why)
-                }
+                NotStarted::Transient(why)
+                | NotStarted::Postponed(why)
+                | NotStarted::Unreachable(why) => not_started(Kind::Transient, why),
             },
             Ending::Gone => Wire::Gone(job::Gone {}),
         };
@@ -207,6 +209,7 @@ impl TryFrom<job::Outcome> for Outcome {
                 Ok(Kind::NotExecutable) => NotStarted::NotExecutable(not.why),
                 Ok(Kind::Refused) if not.lacks_directory => NotStarted::NoDirectory(not.why),
                 Ok(Kind::Refused) => NotStarted::Refused(not.why),
+                Ok(Kind::Transient) if not.is_unreachable => NotStarted::Unreachable(not.why),
                 Ok(Kind::Transient) if not.is_postponed => NotStarted::Postponed(not.why),
                 Ok(Kind::Transient) => NotStarted::Transient(not.why),
                 Err(_) => return Err(InvalidField("outcome.not_started.kind")),

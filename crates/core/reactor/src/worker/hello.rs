@@ -112,7 +112,7 @@ impl Worker {
             UnfitFor::DiskSpace if is_machine => fault.clone().keeping_away(UnfitFor::DataDisk),
             _ => fault.clone(),
         };
-        let faults = self.supervisor_faults.faults().iter().chain(self.own_faults.faults());
+        let faults = self.supervisor_faults.reports().chain(self.own_faults.reports());
         faults.map(closing_machine).collect()
     }
 

@@ -3,7 +3,7 @@
 
 use model::{Element, GpuSet, NodeId, OnLost, Outcome, StopCause, TaskSpec, TaskState, level};
 
-use super::{find_suspects, has_better_node, open_record};
+use super::{directories, find_suspects, has_better_node, open_record};
 use crate::context::Context;
 use crate::fit::{Demand, NodeLimits, Room};
 use crate::run::{ActiveAttempt, Run};
@@ -34,7 +34,9 @@ pub(crate) fn note_end(
     }
     let Some(run) = state.runs.get_if_decoded(element.run) else { return false };
     let spec = &run.spec.tasks[element.task as usize];
-    let Some(evidence) = evidence(spec, outcome) else { return false };
+    let is_given_up = is_given_up(context, spec, outcome);
+    let evidence = if is_given_up { Some(Evidence::FailsToStart) } else { evidence(spec, outcome) };
+    let Some(evidence) = evidence else { return false };
     let Some(ordinal) = spec.indices().ordinal(element.index) else { return false };
     let Some(live) = run.tasks[element.task as usize].live.get(&ordinal).cloned() else {
         return false;
@@ -44,14 +46,22 @@ pub(crate) fn note_end(
     let has_choice = state.nodes.len() > 1 && spec.gang.is_none();
     let is_unwanted = spec.retries.not_on.includes(outcome);
     count_site(state, element, &live, evidence);
+    let is_kept_away = context.level >= level::SHARED_DIRECTORIES
+        && outcome.lacks_directory()
+        && directories::note_lacking(state, element, live.node);
     if !has_choice {
         return false;
     }
     update_record(state, context, element, &live, evidence, outcome);
+    // Such a start is tried again in any case.
+    if is_given_up {
+        return false;
+    }
 
     let tries_elsewhere = evidence == Evidence::FailsToStart
         && !is_unwanted
-        && (may_find_directory(state, context, element, &live, outcome)
+        && ((is_kept_away && live.number < DIRECTORY_TRIES_MAX)
+            || may_find_directory(state, context, element, &live, outcome)
             || deserves_another_start(state, context, element, ordinal, &live));
     if let Some(run) = state.runs.get_mut(element.run) {
         let failed_starts = &mut run.tasks[element.task as usize].failed_starts;
@@ -97,6 +107,13 @@ pub(crate) fn grant_gang_another_start(
     let Some(run) = state.runs.get_mut(member.run) else { return false };
     run.tasks[member.task as usize].failed_starts.insert(member.index);
     true
+}
+
+/// Whether the node has given up the start of a task that could go to another.
+fn is_given_up(context: &Context, spec: &TaskSpec, outcome: &Outcome) -> bool {
+    context.level >= level::SHARED_DIRECTORIES
+        && outcome.is_unreachable()
+        && spec.each_node.is_none()
 }
 
 /// Returns `None` for an end that any node would have seen, or that the cluster has caused.
@@ -148,10 +165,14 @@ fn update_record(
     if evidence == Evidence::Works {
         let Some(record) = state.track_records.records.get_mut(&subject) else { return };
         record.nodes.entry(live.node).or_default().add_success();
+        let lacking = record.nodes.iter().filter(|(_, on_node)| on_node.lacks_directory);
+        for node in Vec::from_iter(lacking.map(|(id, _)| *id)) {
+            directories::note_found_elsewhere(state, element, node);
+        }
     } else {
         let failure = Failure {
             is_failed_start: evidence == Evidence::FailsToStart,
-            lacks_directory: lacks_directory(context, outcome),
+            lacks_directory: lacks_directory(context, outcome) || outcome.is_unreachable(),
             is_bad_command: matches!(outcome.exit_code(), 126 | 127),
             after_ms: context.now_ms.saturating_sub(live.placed_ms),
             has_worked_there: run.sites.has_success_on(live.node),

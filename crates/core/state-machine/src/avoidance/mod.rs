@@ -13,6 +13,7 @@
 //! The conclusions are drawn at the end of each batch, and become a part of the task's shape in the
 //! queue. They only guide the planner: no command is refused because of them.
 
+mod directories;
 mod ends;
 pub(crate) mod snapshot;
 

@@ -54,6 +54,6 @@ pub(super) fn set_unmet_needs(
     needs: &[String],
 ) {
     if context.level >= level::SAFE_DEFAULTS {
-        state.set_unmet_needs(node, unmet_needs::read(needs));
+        state.set_reported_needs(node, unmet_needs::read(needs));
     }
 }

@@ -18,7 +18,8 @@ pub(super) fn occupancy(
     live: &ActiveAttempt,
     outcome: &Outcome,
 ) -> Occupancy {
-    if context.level < level::OCCUPANCY {
+    let is_given_up = context.level >= level::SHARED_DIRECTORIES && outcome.is_unreachable();
+    if context.level < level::OCCUPANCY || is_given_up {
         return Occupancy::default();
     }
 

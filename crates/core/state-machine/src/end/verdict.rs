@@ -15,7 +15,7 @@ const TRANSIENT_DELAY_MS_BASE: u64 = 1_000;
 /// The longest retry delay after a node could not start an attempt for a temporary reason.
 const TRANSIENT_DELAY_MS_MAX: u64 = 60_000;
 /// The longest retry delay after an attempt could not start because the lookup of its user account,
-/// for example in LDAP, took too long.
+/// for example in LDAP, took too long, or because a file system did not respond.
 ///
 /// The node caches an answer that arrives late. This delay is shorter than the cache's lifetime, so
 /// that the retry finds the answer there.
@@ -78,9 +78,7 @@ impl EndedAttempt<'_> {
         let backoff =
             |max_ms| Retries { base_ms: TRANSIENT_DELAY_MS_BASE, max_ms, ..Retries::default() };
 
-        let is_postponed =
-            matches!(self.outcome.ending, Ending::NotStarted(NotStarted::Postponed(_)));
-        if is_postponed && level >= level::POSTPONED_STARTS {
+        if self.outcome.is_postponed() && level >= level::POSTPONED_STARTS {
             return self.free_retry(backoff(POSTPONED_DELAY_MS_MAX).delay_ms(self.attempt, number));
         }
 

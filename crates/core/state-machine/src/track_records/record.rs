@@ -60,7 +60,7 @@ pub(crate) struct NodeRecord {
 #[derive(Clone, Copy)]
 pub(crate) struct Failure {
     pub(crate) is_failed_start: bool,
-    /// Whether the node lacks the working directory. That is no chance, so one such failure is enough.
+    /// Whether the node lacks the working directory or cannot reach a file. That is no chance, so once is enough.
     pub(crate) lacks_directory: bool,
     /// Whether the command was not found or not executable, as after a typing mistake.
     pub(crate) is_bad_command: bool,

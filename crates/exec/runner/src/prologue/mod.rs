@@ -3,6 +3,7 @@
 //! It does what the supervisor must not: it opens files that a job names, which may be on a file
 //! server that does not answer, looks up names, and waits for a terminal. The command keeps its pid, so it is the main
 //! process as in any other task. A failure here is one of the task, with a line on its stderr.
+//! The attempt counts as started only once its output files are open, so that it can be given up if that hangs.
 
 mod copier;
 mod file_writer;
@@ -25,10 +26,14 @@ use proto::supervisor::Prologue;
 
 use self::named_file::NamedFile;
 use crate::mask::Masks;
-use crate::spawn::StdinFile;
+use crate::spawn::forker::Starting;
+use crate::spawn::{StdinFile, is_file_server_error};
 
 /// Its exit code if it fails. The reason is then beside the result of the attempt, for `why`.
 pub(crate) const FAILED: u8 = 125;
+
+/// The line for an exclusive job that has got none of the GPUs of its node.
+const NO_GPU: &str = "this job has no GPU: `--exclusive` adds only those that are idle and within your quota; request them with `--gpus` to wait for them";
 
 /// Where the copy of the script of an attempt is.
 pub(crate) fn script_path(dir: &str, Attempt { element, number }: Attempt) -> String {
@@ -36,9 +41,9 @@ pub(crate) fn script_path(dir: &str, Attempt { element, number }: Attempt) -> St
 }
 
 /// Runs in a process of the forker, with the task's command.
-pub(crate) fn main(words: Vec<OsString>) -> ExitCode {
+pub(crate) fn main(words: Vec<OsString>, starting: Starting) -> ExitCode {
     let _ = rustix::thread::set_name(notice::PROLOGUE);
-    let mut command = match prepare(words) {
+    let mut command = match prepare(words, starting) {
         Ok(command) => command,
         Err(error) => {
             eprintln!("windlass: {error}");
@@ -51,7 +56,7 @@ pub(crate) fn main(words: Vec<OsString>) -> ExitCode {
     ExitCode::from(if error.kind() == io::ErrorKind::NotFound { 127 } else { 126 })
 }
 
-fn prepare(words: Vec<OsString>) -> io::Result<Command> {
+fn prepare(words: Vec<OsString>, mut starting: Starting) -> io::Result<Command> {
     let mut order = Vec::new();
     io::stdin().read_to_end(&mut order)?;
     let order = Prologue::decode(&order[..])?;
@@ -74,21 +79,32 @@ fn prepare(words: Vec<OsString>) -> io::Result<Command> {
     };
 
     let attempt: u32 = number(task_variables::ATTEMPT);
-    let open = |pattern: &str| {
+    let mut open = |pattern: &str| {
         if pattern.is_empty() {
             return Ok(None);
         }
         let name = values.expand(pattern).map_err(io::Error::other)?;
         let is_shared = order.has_siblings && is_shared(pattern);
-        NamedFile::open(name, order.append || attempt > 1, is_shared).map(Some)
+        let opened = NamedFile::open(name.clone(), order.append || attempt > 1, is_shared);
+        opened.map(Some).map_err(|error| {
+            if let Some(errno) = error.raw_os_error().filter(|errno| is_file_server_error(*errno)) {
+                starting.fail_output(errno);
+            }
+            io::Error::other(format!("cannot write output to `{name}`: {error}"))
+        })
     };
     let output = open(&order.output)?;
     let error = open(&order.error)?;
+    drop(starting);
+
     let notices = order
         .is_slurm
         .then(|| notice::Notices::new(values.id, values.node, order.has_memory_limit));
     let masks = Masks::new(order.masked.iter().map(|secret| secret.masked_value.as_str()));
     copier::start(output, error, order.merge_output, notices, masks.map_err(io::Error::other)?)?;
+    if order.expects_gpus && variable(task_variables::gpus::IDS).is_empty() {
+        eprintln!("windlass: {NO_GPU}");
+    }
 
     let (program, arguments) = words.split_first().ok_or(io::ErrorKind::InvalidInput)?;
     let mut command = if order.is_slurm {

@@ -41,9 +41,7 @@ impl NamedFile {
             }
             Ok((file, if meta.is_file() { PATIENCE } else { Duration::ZERO }))
         });
-        let (file, patience) = opened.map_err(|error| {
-            io::Error::other(format!("cannot write output to `{name}`: {error}"))
-        })?;
+        let (file, patience) = opened?;
         Ok(NamedFile { name, file, is_shared, patience, failing_since: None, loss: None })
     }
 

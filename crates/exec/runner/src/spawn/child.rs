@@ -71,6 +71,8 @@ pub enum Step {
     Ulimit(UlimitResource),
     /// Changing to its working directory.
     Directory,
+    /// Opening the output files that its task names, in the prologue.
+    Output,
     /// Executing its program.
     Exec,
 }

@@ -106,7 +106,7 @@ pub(super) struct Forked {
 }
 
 impl Forked {
-    /// Blocks until it has begun its prologue or has ended. Returns the step that has failed, with its error.
+    /// Blocks until its prologue has opened the output files, or it has ended. Returns the step that has failed, with its error.
     pub(super) fn begin(
         mut self,
         template: &ProcessTemplate,
@@ -133,20 +133,46 @@ impl Forked {
 
 /// Numbers the steps for both ends.
 fn steps(ulimits: &[RawUlimit]) -> impl Iterator<Item = Step> {
-    use Step::{Descriptors, Directory, Enter, Exec, Limits, Nice, Session, User};
-    let of_all = [Enter, Session, Descriptors, Limits, User, Nice, Directory, Exec];
+    use Step::{Descriptors, Directory, Enter, Exec, Limits, Nice, Output, Session, User};
+    let of_all = [Enter, Session, Descriptors, Limits, User, Nice, Directory, Output, Exec];
     of_all.into_iter().chain(ulimits.iter().map(|ulimit| Step::Ulimit(ulimit.resource)))
 }
 
+/// The socket at which the spawner waits for a forked process. Dropping it tells the spawner that the start is over.
+pub(crate) struct Starting(UnixStream);
+
+impl Starting {
+    /// Tells the spawner that an output file cannot be opened, which makes this a failed start.
+    pub(crate) fn fail_output(&mut self, errno: i32) {
+        self.fail(&[], Step::Output, errno);
+    }
+
+    fn fail(&mut self, ulimits: &[RawUlimit], failed: Step, errno: i32) {
+        if let Some(step) = steps(ulimits).position(|step| step == failed) {
+            let _ = self.0.write_all(&[step as u8, errno as u8]);
+        }
+    }
+}
+
+impl Drop for Starting {
+    fn drop(&mut self) {
+        // Closing would not do: a child of another thread may have a copy until it executes its program.
+        let _ = self.0.shutdown(Shutdown::Both);
+    }
+}
+
 /// Serves the spawner until it is gone. Each forked process returns what `prologue` does with its command.
-pub(crate) fn main(prologue: fn(Vec<OsString>) -> ExitCode) -> ExitCode {
+pub(crate) fn main(prologue: fn(Vec<OsString>, Starting) -> ExitCode) -> ExitCode {
     let spawner = io::stdin();
     let supervisor = std::os::unix::process::parent_id() as Pid;
     while let Some((mut files, has_cgroup)) = receive(spawner.as_fd()) {
         let cgroup = has_cgroup.then(|| files.pop()).flatten();
         let pid = fork_beside(cgroup);
         if pid == 0 {
-            return become_task(files, supervisor).map_or(ExitCode::from(127), prologue);
+            return match become_task(files, supervisor) {
+                Some((words, starting)) => prologue(words, starting),
+                None => ExitCode::from(127),
+            };
         }
         drop(files);
         let _ = rustix::io::write(&spawner, &pid.to_ne_bytes());
@@ -191,11 +217,11 @@ fn fork_beside(cgroup: Option<OwnedFd>) -> Pid {
     result as Pid
 }
 
-/// Follows the order, and returns the command. All of `files` are closed then, since they have the supervisor's rights.
-fn become_task(mut files: Vec<OwnedFd>, supervisor: Pid) -> Option<Vec<OsString>> {
-    let mut socket = UnixStream::from(files.remove(0));
+/// Follows the order, and returns the command. The other `files` are closed then, since they have the supervisor's rights.
+fn become_task(mut files: Vec<OwnedFd>, supervisor: Pid) -> Option<(Vec<OsString>, Starting)> {
+    let mut starting = Starting(UnixStream::from(files.remove(0)));
     let mut order = Vec::new();
-    socket.read_to_end(&mut order).ok()?;
+    starting.0.read_to_end(&mut order).ok()?;
     let order = Order::decode_length_delimited(&order[..]).ok()?;
 
     let ulimits =
@@ -230,16 +256,13 @@ fn become_task(mut files: Vec<OwnedFd>, supervisor: Pid) -> Option<Vec<OsString>
 
     // SAFETY: what the context points to outlives the call.
     if let Err((failed, errno)) = unsafe { child::prepare(&context) } {
-        let step = steps(&ulimits).position(|step| step == failed)?;
-        let _ = socket.write_all(&[step as u8, errno as u8]);
+        starting.fail(&ulimits, failed, errno);
         return None;
     }
-    // Closing would not do: a child of another thread may have a copy until it executes its program.
-    socket.shutdown(Shutdown::Both).ok()?;
 
     let variables = order.variables.into_iter().filter_map(|one| CString::new(one).ok());
     let pointers = variables.map(|one| one.into_raw().cast_const()).chain([null()]);
     // SAFETY: this process has one thread, and the strings and their list are never freed.
     unsafe { environ = Vec::from_iter(pointers).leak().as_ptr() };
-    Some(order.words.iter().map(|word| OsStr::from_bytes(word).to_owned()).collect())
+    Some((order.words.iter().map(|word| OsStr::from_bytes(word).to_owned()).collect(), starting))
 }

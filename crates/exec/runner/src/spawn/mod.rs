@@ -131,6 +131,27 @@ pub struct SpawnFailure {
     pub pid: Option<Pid>,
 }
 
+/// Whether this is an error of a file system whose server is gone, or has forgotten the file.
+pub(crate) fn is_file_server_error(errno: i32) -> bool {
+    use libc::{
+        ECONNABORTED, ECONNREFUSED, EHOSTDOWN, EHOSTUNREACH, EIO, ENODEV, ENOTCONN, ESHUTDOWN,
+        ESTALE, ETIMEDOUT,
+    };
+    [
+        ESTALE,
+        EIO,
+        ENOTCONN,
+        ECONNABORTED,
+        ECONNREFUSED,
+        EHOSTDOWN,
+        EHOSTUNREACH,
+        ETIMEDOUT,
+        ESHUTDOWN,
+        ENODEV,
+    ]
+    .contains(&errno)
+}
+
 /// Spawns processes, one at a time.
 #[derive(Debug)]
 pub struct Spawner {

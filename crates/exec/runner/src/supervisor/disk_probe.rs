@@ -47,9 +47,11 @@ impl DiskProbe {
         Ok(DiskProbe { requests, answers, asked_at: None, answered_at: now, probed_at: now, fault })
     }
 
-    /// Takes the answer of the last probe, and begins the next if it is due.
-    pub(super) fn advance(&mut self, now: u64, has_work: bool) {
-        if let Ok(fault) = self.answers.try_recv() {
+    /// Takes the answer of the last probe, and begins the next if it is due. Returns whether there was an answer.
+    pub(super) fn advance(&mut self, now: u64, has_work: bool) -> bool {
+        let answer = self.answers.try_recv();
+        let has_answer = answer.is_ok();
+        if let Ok(fault) = answer {
             self.probed_at = self.asked_at.take().unwrap_or(now);
             self.answered_at = now;
             self.fault = fault;
@@ -58,6 +60,7 @@ impl DiskProbe {
             self.asked_at = Some(now);
             let _ = self.requests.try_send(());
         }
+        has_answer
     }
 
     /// When to call [`DiskProbe::advance`] again.

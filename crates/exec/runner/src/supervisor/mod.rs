@@ -14,6 +14,7 @@ mod clock;
 mod connection;
 mod contained;
 mod daemon;
+mod directories;
 mod disk_probe;
 mod end_batch;
 mod error;
@@ -62,6 +63,7 @@ pub fn start(mut arguments: impl Iterator<Item = OsString>) -> Option<ExitCode> 
         crate::exec::EXEC => return Some(crate::exec::main()),
         crate::exec::connect::CONNECT => return Some(crate::exec::connect::main(arguments)),
         forker::FORKER => return Some(forker::main(crate::prologue::main)),
+        directories::probe::PROBE => return Some(directories::probe::main(arguments)),
         container::ENTER => return Some(container::enter(arguments)),
         container::SHIM => return Some(container::shim(arguments)),
         container::criu::TRIAL => return Some(container::criu::trial(arguments)),

@@ -14,6 +14,7 @@ use sha2::{Digest, Sha256};
 use task_variables::gpus;
 
 use super::contained::ContainerTask;
+use super::directories::Needs;
 use super::meter::MeasuredLimits;
 use super::port::Port;
 use super::result_dirs::{ResultDirs, SharedFile, UserDir};
@@ -41,7 +42,8 @@ pub(super) struct PreparedTask {
     pub(super) noop: bool,
     /// Whether its working directory is within the one that was staged for it.
     pub(super) starts_in_own_directory: bool,
-    /// How long `execve` may take; `None` for no limit.
+    pub(super) needs: Arc<Needs>,
+    /// After how long a start times out; `None` if it is given up and tried again instead.
     pub(super) start_timeout_us: Option<u64>,
     /// How long an attempt may run; `None` for no limit.
     pub(super) timeout_us: Option<u64>,
@@ -99,17 +101,17 @@ impl PreparedTask {
         let (user, is_other_user) =
             user::resolve(&start.run_as, &host.user, found).map_err(refused)?;
 
-        let options =
-            spec.process.take().map(|process| ProcessOptions::try_from(*process)).transpose();
-        let mut options = options.map_err(refused)?.unwrap_or_default();
+        let mut options = take_options(&mut spec)?;
         let port = options.port.then(Port::take).transpose()?;
         if let Some(port) = &port {
             port.fill(&mut spec);
         }
+        let needs = Arc::new(Needs::new(&spec, &options.output, user.uid));
+        let expects_gpus = is_exclusive(&options) && start.closed.is_some();
         let has_script = options.slurm.as_ref().is_some_and(|job| !job.script.is_empty());
         let script_dir = has_script.then(|| host.script_dirs.dir(is_other_user.then_some(&user)));
         let order = prologue::order(&spec, &mut options, &user, script_dir.as_ref(), masked)
-            .map(|order| Prologue { task: start.task, ..order });
+            .map(|order| Prologue { task: start.task, expects_gpus, ..order });
         let hostfile = hostfile::add(&mut spec, &host.script_dirs, is_other_user);
 
         let limits = spec.limits.as_deref().map(Limits::from).unwrap_or_default();
@@ -182,7 +184,6 @@ impl PreparedTask {
         set_stdin(&mut template, stdin, order, stdin_files)?;
 
         let some_us = |ms: u64| (ms > 0).then(|| ms.saturating_mul(1000));
-        let timeout_us = some_us(spec.timeout_ms);
         Ok(PreparedTask {
             template,
             settings,
@@ -190,9 +191,9 @@ impl PreparedTask {
             container,
             noop,
             starts_in_own_directory,
-            // A start that takes longer than the run itself may is of no use either.
-            start_timeout_us: some_us(spec.start_timeout_ms).into_iter().chain(timeout_us).min(),
-            timeout_us,
+            needs,
+            start_timeout_us: some_us(spec.start_timeout_ms),
+            timeout_us: some_us(spec.timeout_ms),
             warn: spec.warn.and_then(Warn::new),
             checkpoint,
             masks,
@@ -213,6 +214,15 @@ impl Warn {
             to: warn.to().into(),
         })
     }
+}
+
+fn take_options(spec: &mut Task) -> Result<ProcessOptions, NotStarted> {
+    let options = spec.process.take().map(|process| ProcessOptions::try_from(*process)).transpose();
+    Ok(options.map_err(refused)?.unwrap_or_default())
+}
+
+fn is_exclusive(options: &ProcessOptions) -> bool {
+    options.slurm.as_ref().is_some_and(|job| job.exclusive)
 }
 
 /// The kinds of limits that have to be measured for a task.

@@ -59,6 +59,7 @@ pub(super) fn order(
         script: slurm.unwrap_or_default().script,
         stdin: None,
         task: 0,
+        expects_gpus: false,
         has_memory_limit: spec.limits.as_ref().is_some_and(|limits| limits.memory_bytes > 0),
         runs_again: !spec.at_most_once,
         terminal,

@@ -9,6 +9,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use super::checkpoint::CheckpointRequest;
 use super::contained::Contained;
+use super::directories::Check;
 use super::meter::Measured;
 use super::prepared_task::PreparedTask;
 use super::termination::Termination;
@@ -35,6 +36,8 @@ pub(super) struct RunningAttempt {
     pub(super) ended_at: u64,
     /// Why its program never ran, although a process was spawned.
     pub(super) start_failure: Option<NotStarted>,
+    /// Whether a directory is to blame for that failure is found out before its end is reported.
+    pub(super) directory_check: Check,
     /// It also keeps the file for standard input, for later attempts that read the same one.
     pub(super) task: Arc<PreparedTask>,
     pub(super) start: Arc<AttemptStart>,
@@ -101,6 +104,7 @@ impl RunningAttempt {
             main_exit: None,
             ended_at: 0,
             start_failure: None,
+            directory_check: Check::Done,
             task: task.clone(),
             start,
             container: task.container.as_ref().map(Contained::new),

@@ -4,10 +4,11 @@ use std::io;
 
 use model::NotStarted;
 
+use super::directories::Check;
 use super::log;
 use super::prepared_task::PreparedTask;
 use crate::containment::is_gone;
-use crate::spawn::{AttemptStart, SpawnFailure, Step};
+use crate::spawn::{AttemptStart, SpawnFailure, Step, is_file_server_error};
 
 /// Errors for a temporary lack of processes, memory, descriptors or disk space. The same start can
 /// succeed later, or on another node.
@@ -40,6 +41,17 @@ pub(super) fn cgroup_error(why: String, error: &io::Error) -> NotStarted {
 pub(super) fn may_be_cgroup_fault(failure: &SpawnFailure) -> bool {
     let errno = failure.error.raw_os_error().unwrap_or(0);
     matches!(failure.step, Step::Clone | Step::Enter) && !TRANSIENT_ERRNOS.contains(&errno)
+}
+
+/// Whether a directory of the node may be to blame for a failure.
+pub(super) fn directory_check(prepared: &PreparedTask, failure: &SpawnFailure) -> Check {
+    let errno = failure.error.raw_os_error().unwrap_or(0);
+    match failure.step {
+        Step::Directory if prepared.starts_in_own_directory => Check::Done,
+        Step::Directory if errno == libc::ENOENT => Check::WantedForMissing,
+        Step::Directory | Step::Output | Step::Exec if is_file_server_error(errno) => Check::Wanted,
+        _ => Check::Done,
+    }
 }
 
 /// Cuts a program's name to the length that an outcome may quote: it is stored with each attempt.
@@ -93,6 +105,7 @@ pub(super) fn classify(
         }
         Step::Exec => NotStarted::NotExecutable(format!("cannot execute `{program}`: {error}")),
         Step::Directory => directory_error(prepared, error),
+        Step::Output => start_error(format!("cannot open its output file: {error}"), error),
         Step::Nice => start_error(format!("cannot set its nice value: {error}"), error),
         Step::Ulimit(resource) => {
             start_error(format!("cannot set its ulimit `{}`: {error}", resource.name()), error)
@@ -128,6 +141,7 @@ mod tests {
             ProcessTemplate::new(&command, &[], "/dir", None, Fence(1), &options).unwrap();
         let prepared = PreparedTask {
             starts_in_own_directory: false,
+            needs: Default::default(),
             port: None,
             hostfile: None,
             script_dir: None,

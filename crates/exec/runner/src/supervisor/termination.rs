@@ -24,7 +24,7 @@ const LINGER_US: u64 = 2_000;
 /// How long to wait for a freeze; a process may be stuck in the kernel.
 const FREEZE_US: u64 = 200_000;
 /// A process that survives SIGKILL for this long is taken to be blocked in the kernel.
-const BLOCKED_US: u64 = 2_000_000;
+pub(super) const BLOCKED_US: u64 = 2_000_000;
 /// A tree that survives SIGKILL for this long makes the node degraded.
 pub(super) const OVERDUE_US: u64 = 10_000_000;
 

@@ -2,8 +2,9 @@
 
 /// Two threads can spawn while one waits for events.
 pub(super) const THREADS: usize = 3;
-/// At most eight programs may hang in `execve`; with more, nothing starts until one gets through.
-const THREADS_MAX: usize = THREADS + 8;
+/// So many starts may hang; with more, nothing starts until one gets through. About 70 can begin before their directory
+/// is known to hang, and some file systems do not release them even for SIGKILL.
+const THREADS_MAX: usize = THREADS + 128;
 
 /// The number of threads. Each start that hangs keeps one of them busy, and is made up for by
 /// another.

@@ -5,11 +5,13 @@ use std::fs;
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    let mut arguments = std::env::args_os().skip(1);
-    if arguments.len() == 1 {
-        return headless(arguments.next().expect("there is one").as_ref());
+    if let Some(code) = runner::supervisor::start(std::env::args_os().skip(1)) {
+        return code;
     }
-    runner::supervisor::start(arguments).unwrap_or(ExitCode::FAILURE)
+    match &Vec::from_iter(std::env::args_os().skip(1))[..] {
+        [file] => headless(file.as_ref()),
+        _ => ExitCode::FAILURE,
+    }
 }
 
 /// Closes its output, ends its first thread, and then runs until it is killed. By then its pid is

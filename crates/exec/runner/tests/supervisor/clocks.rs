@@ -30,12 +30,6 @@ fn a_program_that_is_not_executed_in_time_times_out() {
         assert!(why.contains("was not executed within 200 ms"), "{why}");
         assert!(!node.started.contains_key(&attempt(1)), "it never was said to run");
         drop(hanging);
-        // The timeout of the run applies to the start as well.
-        let Some(hanging) = HangingProgram::new(&node, "hangs again") else { return };
-        let mut spec = hanging.task();
-        spec.timeout_ms = 100;
-        assert_eq!(node.run(&spec, 2).stopped, Some(StopCause::Timeout), "{kind}");
-        drop(hanging);
         assert_eq!(node.run(&task(&["true"]), 3).ending, Ending::Exited { code: 0 }, "{kind}");
     }
 }
@@ -45,11 +39,13 @@ fn a_slow_start_does_not_shorten_the_run() {
     let mut node = Node::new();
     let Some(hanging) = HangingProgram::new(&node, "hangs") else { return };
     let mut spec = hanging.task();
-    spec.start_timeout_ms = 1_000_000;
+    spec.timeout_ms = 3_000;
     node.start(&spec, &[1]);
-    assert_eq!(node.run(&task(&["true"]), 2).ending, Ending::Exited { code: 0 });
+    wait_until("it hangs", || hanging.lease.is_asked_for());
+    let longer = node.run(&task(&["sleep", "3.1"]), 2);
     drop(hanging);
     let outcome = node.end(1);
+    assert!(outcome.started_us >= longer.started_us + 3_000_000, "{outcome:?}");
     assert_eq!((outcome.ending, outcome.stopped), (Ending::Exited { code: 3 }, None));
 }
 
@@ -108,10 +104,9 @@ fn a_start_that_survives_sigkill_makes_the_node_degraded() {
         last.is_some_and(|text| text.contains("survives SIGKILL before its program") == wanted)
     };
     node.receive_until("it is degraded", |node| degraded(node, true));
-    assert!(!node.ended.contains_key(&attempt(1)), "it has not ended before it is gone");
+    assert_eq!(node.end(1).stopped, Some(StopCause::Cancel));
     assert_eq!(node.run(&task(&["true"]), 2).ending, Ending::Exited { code: 0 });
     fs::write(stuck.join("freezer.state"), "THAWED").unwrap();
-    assert_eq!(node.end(1).stopped, Some(StopCause::Cancel));
     node.receive_until("it is well again", |node| degraded(node, false));
     wait_until("the stuck cgroup is empty", || fs::remove_dir(&stuck).is_ok());
 }

@@ -158,5 +158,7 @@ fn a_bad_path_or_limit_is_a_fault_of_the_task() {
     assert!(node.run(&bad_path, 1).lacks_directory());
     let ending = node.run(&bad_limit, 2).ending;
     assert!(matches!(ending, Ending::NotStarted(NotStarted::Refused(_))), "{ending:?}");
-    assert!(!node.received.iter().any(|event| matches!(event, Event::Condition(_))));
+    let is_degraded =
+        |event: &Event| matches!(event, Event::Condition(it) if it.node_condition().is_degraded());
+    assert!(!node.received.iter().any(is_degraded));
 }

@@ -10,6 +10,7 @@ mod cgroups;
 mod clocks;
 mod conformance;
 mod daemons;
+mod directories;
 mod disk;
 mod file_lease;
 mod guard;

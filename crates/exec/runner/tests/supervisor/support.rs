@@ -161,6 +161,17 @@ impl Node {
         Some(Node::greet(dir, id, SUPERVISOR, Some(kind), supervisor, 4000))
     }
 
+    /// A node in a mount namespace of its own, with room for 100 tasks.
+    pub(crate) fn with_own_mounts() -> Node {
+        testkit::needs::root();
+        let dir = tempfile::tempdir().unwrap();
+        let mut command = Command::new("/usr/bin/unshare");
+        command.args(["--mount", "--propagation", "private", BINARY]);
+        let id = NodeId(uuid::Uuid::new_v4());
+        let supervisor = launch_by(command, SUPERVISOR, dir.path(), id, None);
+        Node::greet(dir, id, SUPERVISOR, None, supervisor, 100_000)
+    }
+
     fn start_by(name: &'static str, kind: Option<Kind>, cpu_milli: u64) -> Node {
         let dir = tempfile::tempdir().unwrap();
         let id = NodeId(uuid::Uuid::new_v4());

@@ -120,7 +120,7 @@ fn a_stop_does_not_wait_for_a_file_on_a_frozen_disk() {
     let frozen = disk.freeze();
     write(&node, "go", "");
     until_logged("rest");
-    done(run(&node, &format!("{flags} --timeout 1s"), "echo its file is never opened"));
+    done(run(&node, &format!("{flags} --start-timeout 1s"), "echo its file is never opened"));
     done(line(&node, "cancel 2 1"));
     let until_state = |id, state: &str| {
         node.until(&["status", id, "--json"], |run| run["elements"][0]["state"] == state);

@@ -28,6 +28,7 @@ pub(super) fn check(evidence: &Evidence, found: &mut Findings) {
             Some(connection) if connection.ready && !evidence.spared.contains(&node.id) => {
                 found.rule_out(Trouble::NodeLost, &name, format!("node {name} is back"));
                 check_condition(node, &name, connection, found);
+                check_directories(node, &name, found);
                 check_disk(&name, connection, found);
                 check_forwarding(&name, connection, found);
                 check_gpus(node, &name, found);
@@ -103,6 +104,22 @@ pub(super) fn degraded(node: NodeId, name: &str, condition: &NodeCondition) -> O
 
     let finding = Finding::of_node(Kind::NodeDegraded, name, summary).with_repair(repair, command);
     Some(Finding { detail: Some(detail), ..finding })
+}
+
+/// Names the missing directories that keep work away. The others may just be mistyped.
+fn check_directories(node: &Node, name: &str, found: &mut Findings) {
+    let missing = node.unmet_needs.iter().filter(|need| need.is_missing_directory());
+    let paths: Vec<String> =
+        missing.filter_map(|need| need.directory()).map(|path| format!("`{path}`")).collect();
+    let Some((repair, command)) = FaultKind::DirectoryMissing.traits().repair else { return };
+    if paths.is_empty() {
+        return;
+    }
+
+    let summary = format!("node {name} lacks a directory that tasks use on other nodes");
+    let detail = format!("{summary}: {}", some_of(paths));
+    let finding = Finding::of_node(Kind::NodeAvoided, name, summary).with_repair(repair, command);
+    found.add(Finding { detail: Some(detail), ..finding });
 }
 
 /// Between the two thresholds, an alert neither begins nor ends.
@@ -203,4 +220,30 @@ fn check_limits(evidence: &Evidence, found: &mut Findings) {
         "if tasks need limits, run those nodes with cgroups that are delegated to them",
         "windlass node status NODE",
     ));
+}
+
+#[cfg(test)]
+mod tests {
+    use model::UnfitFor;
+
+    use super::*;
+
+    #[test]
+    fn a_missing_directory_is_named_only_if_another_node_has_it() {
+        let missing =
+            |path: &str| UnfitFor::MissingDirectory { path: path.to_owned(), is_unmounted: false };
+        let node = Node {
+            missing_directories: vec![missing("/home/ann"), missing("/typo")],
+            unmet_needs: vec![missing("/home/ann")],
+            ..Node::default()
+        };
+        let mut found = Findings::default();
+        check_directories(&node, "b", &mut found);
+
+        let details = Vec::from_iter(found.into_list().into_iter().filter_map(|one| one.detail));
+        assert_eq!(
+            details,
+            ["node b lacks a directory that tasks use on other nodes: `/home/ann`"]
+        );
+    }
 }

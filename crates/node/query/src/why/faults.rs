@@ -31,5 +31,5 @@ pub(super) fn of_gpus(view: &View, node: &Node) -> String {
 }
 
 fn faults<'a>(view: &'a View, node: &Node) -> impl Iterator<Item = &'a NodeFault> + use<'a> {
-    view.connections.get(&node.id).into_iter().flat_map(|connection| connection.condition.faults())
+    view.connections.get(&node.id).into_iter().flat_map(|connection| connection.condition.reports())
 }

@@ -98,6 +98,9 @@ pub(super) fn groups(
         if state == TaskState::Running && combines_slices(context, task, node) {
             reason.text.push_str("; it has MIG slices, and a CUDA process usually sees only one");
         }
+        if state == TaskState::Running && has_missed_gpus(context, task, first) {
+            reason.text.push_str("; it has no GPU, as none was idle and within its owner's quota");
+        }
         if reason.code == ReasonCode::NodeSilent
             && let Some(wait) = longer_wait(context, task, node, &lives)
         {
@@ -144,6 +147,13 @@ pub(super) fn groups(
 fn combines_slices(context: &Context<'_>, task: TaskPosition, node: NodeId) -> bool {
     let amount = context.spec(task).counted.get(model::gpus::NAME);
     context.view.state.node(node).is_some_and(|node| node.gpus().combines_slices_for(amount))
+}
+
+/// Whether an attempt of an exclusive task has got none of the GPUs of its node.
+fn has_missed_gpus(context: &Context<'_>, task: TaskPosition, live: &ActiveAttempt) -> bool {
+    let Some(node) = context.view.state.node(live.node) else { return false };
+    let has_none = node.assigned.get(&live.seq).is_some_and(|assigned| assigned.gpus.0 == 0);
+    context.spec(task).takes_idle_gpus() && node.gpus().count > 0 && has_none
 }
 
 /// What to add about a silent node while many others are silent too.

@@ -342,12 +342,12 @@ fn read_shape(bytes: &[u8]) -> Option<Shape> {
 
 fn failure_text(ending: &Ending) -> &str {
     use model::NotStarted::{
-        NoDirectory, NotExecutable, NotFound, Postponed, Refused, Transient, Withdrawn,
+        NoDirectory, NotExecutable, NotFound, Postponed, Refused, Transient, Unreachable, Withdrawn,
     };
     match ending {
         Ending::NotStarted(
             NotFound(why) | NotExecutable(why) | Refused(why) | NoDirectory(why) | Transient(why)
-            | Postponed(why),
+            | Postponed(why) | Unreachable(why),
         ) => why,
         Ending::NotStarted(Withdrawn)
         | Ending::Exited { .. }

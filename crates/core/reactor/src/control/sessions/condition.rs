@@ -5,7 +5,7 @@
 
 use proto::record::{SetNodeCondition, command::Kind};
 use proto::session::Condition;
-use state_machine::State;
+use state_machine::{Node, State};
 
 use super::{Context, Session};
 use crate::control::batch::{Batcher, Origin};
@@ -40,7 +40,7 @@ impl Session {
     /// Whether the state agrees with the node's last report.
     pub(super) fn is_condition_committed(&self, state: &State) -> bool {
         let committed = state.node(self.node).and_then(|node| node.degraded.as_deref());
-        let needs = state.node(self.node).map_or(&[][..], |node| &node.unmet_needs);
+        let needs = state.node(self.node).map(Node::reported_needs).unwrap_or_default();
         committed == self.condition.why_no_work().as_deref()
             && needs == self.condition.unmet_needs()
     }

@@ -84,6 +84,6 @@ impl EventLoop {
     /// attended by a thread. Between two short tasks they are not: the signal of the one that has
     /// just been reaped would wake another thread for nothing.
     pub(super) fn must_watch_children(&self) -> bool {
-        self.running.len() > self.attended || self.attended + self.pending_starts.len() == 0
+        self.running.len() > self.attended || self.attended + self.pending_starts.awaited() == 0
     }
 }

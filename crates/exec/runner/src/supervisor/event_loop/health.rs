@@ -1,4 +1,4 @@
-//! The faults that the supervisor finds: a data disk or cgroups that do not work, and unkillable processes.
+//! The faults that the supervisor finds: a data disk, cgroups or directories that do not work, and unkillable processes.
 //!
 //! While one keeps all work away, the supervisor gives back every attempt that it has not started. Such a
 //! fault is only ever established by a probe that contains nothing of any task, so that one user's bad path
@@ -10,6 +10,7 @@ use model::{Attempt, FaultKind, NodeCondition, NodeFault, NotStarted, StopCause}
 use proto::supervisor::{Condition, from_supervisor::Kind as Event};
 
 use super::EventLoop;
+use crate::supervisor::directories::Directories;
 use crate::supervisor::disk_probe::DiskProbe;
 use crate::supervisor::held::State;
 use crate::supervisor::{clock, log};
@@ -22,6 +23,7 @@ const WRITE_TIME_MAX: Duration = Duration::from_secs(30);
 pub(super) struct Health {
     disk: DiskProbe,
     disk_hangs: bool,
+    pub(super) directories: Directories,
     cgroup_fault: Option<NodeFault>,
     unkillable: Option<NodeFault>,
     check_at: u64,
@@ -45,6 +47,7 @@ impl Health {
         Health {
             disk,
             disk_hangs: false,
+            directories: Directories::default(),
             cgroup_fault: None,
             unkillable: None,
             check_at: 0,
@@ -76,7 +79,8 @@ impl Health {
 
     /// When [`EventLoop::check_health`] has something to do.
     pub(super) fn next(&self, now: u64, has_work: bool) -> u64 {
-        let probe_at = self.disk.next(now, has_work);
+        let probe_at =
+            self.disk.next(now, has_work).min(self.directories.next(now).unwrap_or(u64::MAX));
         if self.condition.takes_work() { probe_at } else { probe_at.min(self.check_at) }
     }
 
@@ -89,6 +93,7 @@ impl Health {
         [of_disk, self.cgroup_fault.clone(), self.unkillable.clone()]
             .into_iter()
             .flatten()
+            .chain(self.directories.faults().cloned())
             .collect()
     }
 }
@@ -96,7 +101,8 @@ impl Health {
 impl EventLoop {
     /// Runs the probes that are due, and acts on their results.
     pub(super) fn check_health(&mut self, now: u64) {
-        self.health.disk.advance(now, !self.held.is_empty());
+        let has_disk_answered = self.health.disk.advance(now, !self.held.is_empty());
+        let have_directories_changed = self.health.directories.advance(now);
 
         let is_due = now >= self.health.check_at;
         if is_due {
@@ -109,7 +115,9 @@ impl EventLoop {
             }
         }
 
-        self.publish_condition();
+        if is_due || has_disk_answered || have_directories_changed {
+            self.publish_condition();
+        }
         self.end_failed_stagings();
         if is_due && self.health.disk_hangs {
             self.report_unwritten_ends(now);
@@ -163,8 +171,9 @@ impl EventLoop {
 
     /// Tells the daemon if the condition has changed, and then gives back the attempts that wait. In the
     /// other order, the leader would place them here again.
-    fn publish_condition(&mut self) {
+    pub(super) fn publish_condition(&mut self) {
         let found = self.health.found_faults();
+        let was_degraded = self.health.condition.is_degraded();
         if !self.health.condition.update(found, system::now_ms()) {
             return;
         }
@@ -172,7 +181,10 @@ impl EventLoop {
 
         let condition = &self.health.condition;
         if !condition.is_degraded() {
-            return log::line(format_args!("has recovered"));
+            if was_degraded {
+                log::line(format_args!("has recovered"));
+            }
+            return;
         }
         log::line(format_args!("degraded: {condition}"));
         if condition.takes_work() {

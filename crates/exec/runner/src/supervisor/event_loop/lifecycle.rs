@@ -8,6 +8,7 @@ use rustix::event::epoll::EventFlags;
 use segments::{Completion, Stream};
 
 use super::EventLoop;
+use super::directories::PROBE_POLL_US;
 use crate::containment::{Kind as ContainmentKind, reap_ended_children};
 use crate::spawn::Pid;
 use crate::supervisor::checkpoint::CheckpointRequest;
@@ -243,6 +244,9 @@ impl EventLoop {
         };
         if let Some(at) = self.running.get(key).and_then(removing) {
             return self.set_wake(key, Some(at));
+        }
+        if self.waits_for_probe(key, now) {
+            return self.set_wake(key, Some(now + PROBE_POLL_US));
         }
         let unstopped = |running: &mut RunningAttempt| {
             running.stopped.is_none() && running.start_failure.is_none()

@@ -5,6 +5,7 @@
 
 mod attended;
 mod describe;
+mod directories;
 mod ends;
 mod health;
 mod lifecycle;
@@ -204,6 +205,7 @@ impl EventLoop {
             self.resume_pipes();
         }
         self.flush_ends(now);
+        self.check_slow_starts(now);
         self.kill_slow_starts(now);
         self.send_deferred_output();
         self.daemon.flush(&self.poll);
@@ -331,7 +333,8 @@ impl EventLoop {
     /// some idle time.
     fn may_exit(&mut self) -> bool {
         // The next supervisor could take no work until all processes of this one are gone.
-        let keeps_helpers = !self.shutting_down && self.containment().has_abandoned();
+        let has_abandoned = self.containment().has_abandoned() || self.pending_starts.len() > 0;
+        let keeps_helpers = !self.shutting_down && has_abandoned;
         if !self.daemon.is_connected() && self.held.is_empty() && !keeps_helpers {
             let now = clock::boot_us();
             return self.shutting_down || now >= *self.exit_at.get_or_insert(now + NEXT_DAEMON_US);

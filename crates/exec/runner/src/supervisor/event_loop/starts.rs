@@ -13,12 +13,15 @@ use rustix::process::{Pid as RustixPid, Signal, kill_process};
 use super::EventLoop;
 use crate::containment::{Members, ResourceGroup, Tree, has_executed};
 use crate::spawn::{AttemptStart, Pid, SpawnFailure, Spawned, Spawner};
+use crate::supervisor::directories::Check;
 use crate::supervisor::held::State;
 use crate::supervisor::meter::Measured;
-use crate::supervisor::pending_starts::StartResult;
+use crate::supervisor::pending_starts::{Due, HANG_US, Killed, StartResult};
 use crate::supervisor::prepared_task::PreparedTask;
 use crate::supervisor::running::{MainExit, RunningAttempt};
-use crate::supervisor::start_errors::{cgroup_error, classify, may_be_cgroup_fault};
+use crate::supervisor::start_errors::{
+    cgroup_error, classify, directory_check, may_be_cgroup_fault,
+};
 use crate::supervisor::{clock, log};
 
 /// How long after its start an attempt's pipes are first watched, and its start is reported. Until
@@ -98,6 +101,11 @@ impl EventLoop {
                 continue;
             }
 
+            if let Some(why) = self.health.directories.obstacle(&prepared.needs) {
+                self.never_started(attempt, NotStarted::Unreachable(why));
+                continue;
+            }
+
             if prepared.measured.is_some()
                 && let Err(error) = self.meter.prepare()
             {
@@ -141,8 +149,13 @@ impl EventLoop {
         let started_us = clock::unix_us();
         let made_at = clock::boot_us();
         let start = Arc::new(start);
-        let until = prepared.start_timeout_us.map(|timeout| made_at.saturating_add(timeout));
-        let id = self.pending_starts.begin(Arc::clone(&start), made_at, until);
+        let needs = Arc::clone(&prepared.needs);
+        let id = self.pending_starts.begin(
+            Arc::clone(&start),
+            needs,
+            made_at,
+            prepared.start_timeout_us,
+        );
         self.held.insert(start.attempt(), State::Starting(None));
         SpawnRequest { start, prepared, tree, group, id, started_us, made_at }
     }
@@ -155,17 +168,23 @@ impl EventLoop {
     }
 
     /// Kills processes whose start takes too long. The threads that spawn them then report the
-    /// failure.
+    /// failure, unless a process is blocked in the kernel.
     pub(super) fn kill_slow_starts(&mut self, now: u64) {
-        let due = self.pending_starts.due(now, has_executed);
-        for (attempt, pid) in due {
-            if let Some(State::Starting(stop)) = self.held.get_mut(&attempt) {
+        for Due { attempt, is_given_up } in self.pending_starts.due(now, kill_unless_executed) {
+            if !is_given_up && let Some(State::Starting(stop)) = self.held.get_mut(&attempt) {
                 note_stop(stop, StopCause::Timeout);
             }
-            // Killing it by pid is safe: it has no children yet, and only this loop reaps it.
-            if let Some(pid) = pid.and_then(RustixPid::from_raw) {
-                let _ = kill_process(pid, Signal::KILL);
-            }
+        }
+        for (attempt, killed) in self.pending_starts.abandon_blocked(now) {
+            let Some(&State::Starting(stop)) = self.held.get(&attempt) else { continue };
+            let stopped = stop.filter(|cause| *cause != StopCause::Checkpoint);
+            let outcome =
+                Outcome::from_ending(Ending::NotStarted(cut_short(killed, "its program", stop)));
+            self.report_end(
+                attempt,
+                Outcome { stopped, ended_us: clock::unix_us(), ..outcome },
+                None,
+            );
         }
         if self.pending_starts.overdue(now).next().is_some() {
             self.check_unkillable();
@@ -193,9 +212,15 @@ impl EventLoop {
             Ok(spawned) => Some(spawned.pid),
             Err(failure) => failure.pid,
         };
-        let StartResult { reaped, killed } = self.pending_starts.end(request.id, pid);
+        let StartResult { reaped, killed, is_abandoned } = self.pending_starts.end(request.id, pid);
         let SpawnRequest { start, prepared, mut tree, group, started_us, made_at, .. } = request;
         let attempt = start.attempt();
+        if is_abandoned {
+            tree.set_main(attempt, pid.unwrap_or_default());
+            self.containment().abandon(tree, group);
+            self.check_unkillable();
+            return None;
+        }
         let mut stop = match self.held.get(&attempt) {
             Some(State::Starting(stop)) => *stop,
             _ => None,
@@ -207,11 +232,13 @@ impl EventLoop {
             note_stop(&mut stop, StopCause::Drain);
         }
 
+        let was_killed = killed.is_some();
+        let directory_check =
+            made.as_ref().err().map_or(Check::Done, |failure| directory_check(&prepared, failure));
         let (main_pid, pipes, start_failure) = match made {
-            // It was killed before it was known to have executed its program, so its output does
-            // not count.
-            Ok(Spawned { pid, .. }) if killed => {
-                (pid, [None, None], Some(too_slow(&prepared, &start, stop)))
+            Ok(Spawned { pid, .. }) if let Some(killed) = killed => {
+                let program = format!("`{}`", start.program(&prepared.template));
+                (pid, [None, None], Some(cut_short(killed, &program, stop)))
             }
             Ok(Spawned { pid, stdout, stderr }) => (pid, [Some(stdout), stderr], None),
             Err(failure @ SpawnFailure { pid: None, .. }) => {
@@ -235,8 +262,12 @@ impl EventLoop {
         let ran = start_failure.is_none();
         let generation = self.running.next_generation();
         let now = clock::boot_us();
+        // The time for which a start has hung is not a part of the run.
+        let start_us = now - made_at;
+        let started_us = started_us + if start_us >= HANG_US { start_us } else { 0 };
         let key = self.running.insert(RunningAttempt {
             start_failure,
+            directory_check,
             pipes,
             measured,
             started_us,
@@ -254,7 +285,7 @@ impl EventLoop {
             }));
         }
         self.begin_running(key, reaped.map(|reaped| MainExit { reaped: Some(reaped) }), stop);
-        if killed {
+        if was_killed {
             self.check_unkillable();
         }
         ran.then_some(key)
@@ -334,12 +365,24 @@ fn note_stop(stop: &mut Option<StopCause>, cause: StopCause) {
     }
 }
 
+/// Kills a process that has not executed its program, and returns whether it has done so. The process is suspended
+/// first, or it could begin its command between the look and the kill, and that would run twice.
+///
+/// Using its pid is safe, because only the loop reaps it.
+fn kill_unless_executed(pid: Pid) -> bool {
+    let Some(process) = RustixPid::from_raw(pid) else { return false };
+    let _ = kill_process(process, Signal::STOP);
+    let is_executed = has_executed(pid);
+    let _ = kill_process(process, if is_executed { Signal::CONT } else { Signal::KILL });
+    !is_executed
+}
+
 /// The reason for an attempt whose start was cut short.
-fn too_slow(prepared: &PreparedTask, start: &AttemptStart, stop: Option<StopCause>) -> NotStarted {
-    match (stop, prepared.start_timeout_us) {
-        (Some(StopCause::Timeout), Some(timeout_us)) => NotStarted::Refused(format!(
-            "`{}` was not executed within {} ms: is it on a file server that does not answer?",
-            start.program(&prepared.template),
+fn cut_short(killed: Killed, program: &str, stop: Option<StopCause>) -> NotStarted {
+    match (stop, killed.given_up, killed.timeout_us) {
+        (None | Some(StopCause::Checkpoint), Some(why), _) => NotStarted::Unreachable(why),
+        (Some(StopCause::Timeout), _, Some(timeout_us)) => NotStarted::Refused(format!(
+            "{program} was not executed within {} ms: is it on a file server that does not answer?",
             timeout_us / 1000,
         )),
         _ => NotStarted::Withdrawn,

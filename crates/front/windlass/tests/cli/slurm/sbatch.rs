@@ -247,6 +247,20 @@ fn the_gpus_of_an_exclusive_job_count_against_all_but_its_own_jobs() {
 }
 
 #[test]
+fn an_exclusive_job_is_told_if_it_gets_no_gpu() {
+    let site = Site::with(&["--resource", "gpu=1"]);
+    assert_eq!(site.out("sbatch -W -Q --exclusive -o out --wrap true; cat out"), "");
+
+    done(line(&site, "quota set --default --resource gpu=0"));
+    site.out("sbatch -Q --exclusive -o told --wrap 'sleep 600'");
+    site.until("grep -c 'windlass: this job has no GPU' told", "1\n");
+    until(|| {
+        let why = done(line(&site, "why 2 --json"));
+        if why.contains("it has no GPU") { Ok(()) } else { Err(why) }
+    });
+}
+
+#[test]
 fn a_job_gets_the_variables_of_a_login_and_the_umask_that_it_asks_for() {
     let site = Site::new();
     write(&site, ".bash_profile", "echo hello; export OF_LOGIN=1 BOTH=login");

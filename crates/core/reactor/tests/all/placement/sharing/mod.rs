@@ -15,6 +15,7 @@ mod gpus;
 mod guesses;
 mod maintenance;
 mod margins;
+mod missing_directories;
 mod preemption;
 mod quotas;
 mod reservations;

@@ -4,12 +4,12 @@ use model::{Container, NodeId};
 
 use super::*;
 
-fn in_directory(cwd: &str) -> TaskSpec {
+pub(super) fn in_directory(cwd: &str) -> TaskSpec {
     TaskSpec { cwd: cwd.to_owned(), ..task(1) }
 }
 
 impl World {
-    fn set_unmet_needs(&mut self, node: usize, needs: &[&str]) {
+    pub(super) fn set_unmet_needs(&mut self, node: usize, needs: &[&str]) {
         self.apply(Kind::SetNodeCondition(record::SetNodeCondition {
             node_id: node_id(node).to_bytes(),
             epoch: 1,
