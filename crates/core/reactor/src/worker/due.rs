@@ -47,7 +47,8 @@ impl Worker {
             if self.supervisor.is_some() { self.lease.due_ms(self.held.is_empty()) } else { None };
         let report_ms = if is_registered { self.outbox.due_ms() } else { None };
         let offer_ms = if is_registered { self.offers.due_ms() } else { None };
-        let due_ms = lease_ms.into_iter().chain(report_ms).chain(offer_ms).min();
+        let due_ms =
+            [lease_ms, report_ms, offer_ms, self.failing_gpus.due_ms()].into_iter().flatten().min();
         let Some(due_ms) = due_ms else { return };
 
         if self.timer_at_ms.is_none_or(|at_ms| due_ms < at_ms) {

@@ -104,6 +104,18 @@ impl Worker {
         self.own_faults.update(faults, now.unix_ms);
     }
 
+    /// Makes the faults of GPUs agree with what their attempts have shown.
+    pub(super) fn review_gpus(&mut self, now: Now) {
+        let failing = self.failing_gpus.faults(now.steady_ms);
+        if failing.is_empty() && !self.own_faults.has(FaultKind::GpuFails) {
+            return;
+        }
+        let mut faults = self.own_faults.faults().to_vec();
+        faults.retain(|fault| fault.kind != FaultKind::GpuFails);
+        faults.extend(failing);
+        self.own_faults.update(faults, now.unix_ms);
+    }
+
     /// All that is wrong with the node. It knows this also without a session.
     pub fn node_condition(&self) -> NodeCondition {
         // A pool replaces a machine that takes no work, which serves better than waiting for a clean-up.

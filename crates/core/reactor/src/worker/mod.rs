@@ -7,6 +7,7 @@
 mod config;
 mod due;
 mod extensions;
+mod failing_gpus;
 mod hello;
 mod lease;
 mod offer;
@@ -17,6 +18,7 @@ use std::collections::BTreeSet;
 
 pub use config::Config;
 use extensions::HeldExtensions;
+use failing_gpus::FailingGpus;
 use lease::Lease;
 use model::{Attempt, Element, FaultKind, GpuSet, Load, NodeCondition, Resources, RunId};
 use offer::OfferTimer;
@@ -129,6 +131,7 @@ pub struct Worker {
     own_faults: NodeCondition,
     /// The GPUs that the last hello has left out because of a fault.
     withheld_gpus: GpuSet,
+    failing_gpus: FailingGpus,
     forwarding: Vec<proto::job::Forwarding>,
     /// Which limits the container engine enforces.
     engine: Option<EngineEnforcement>,
@@ -163,6 +166,7 @@ impl Worker {
             supervisor_faults: NodeCondition::default(),
             own_faults: NodeCondition::default(),
             withheld_gpus: GpuSet::default(),
+            failing_gpus: FailingGpus::default(),
             forwarding: Vec::new(),
             engine: None,
             timer_at_ms: None,
@@ -210,6 +214,7 @@ impl Worker {
         for event in events {
             self.on_event(now, event, &mut effects);
         }
+        self.review_gpus(now);
         if self.unfit_gpus() != self.withheld_gpus {
             self.hello(now, &mut effects);
         }
@@ -334,7 +339,7 @@ impl Worker {
             Some(to_worker::Kind::Assign(assign)) if self.epoch == Some(assign.epoch) => {
                 self.offers.schedule(now.steady_ms); // The assignment has used up the offer.
                 for assignment in assign.assignments {
-                    self.start(assign.epoch, assignment, effects);
+                    self.start(now, assign.epoch, assignment, effects);
                 }
             }
 
@@ -404,7 +409,13 @@ impl Worker {
 
     /// Starts what the supervisor has not seen. It would refuse the rest, which therefore does not
     /// count as held.
-    fn start(&mut self, epoch: u64, mut assignment: Assignment, effects: &mut Vec<Effect>) {
+    fn start(
+        &mut self,
+        now: Now,
+        epoch: u64,
+        mut assignment: Assignment,
+        effects: &mut Vec<Effect>,
+    ) {
         let Some(supervisor) = &mut self.supervisor else { return };
         let seen = if supervisor.seen_epoch == epoch { supervisor.seen_seq } else { 0 };
         let seen_items =
@@ -426,6 +437,7 @@ impl Worker {
             let attempt = Attempt { element, number: item.attempt };
             self.held.insert(attempt);
             self.offers.assigned(attempt, wants);
+            self.failing_gpus.assigned(attempt, &assignment, now.steady_ms);
         }
         let start = start::message(&self.config, epoch, assignment);
         effects.push(to_supervisor(to_supervisor::Kind::Start(start)));
@@ -440,12 +452,14 @@ impl Worker {
         match message.kind {
             Some(from_supervisor::Kind::Started(started)) => {
                 if let Some(attempt) = started.attempt {
+                    self.failing_gpus.started(attempt.into(), now.steady_ms);
                     self.outbox.started(attempt.into(), started.started_us, now.steady_ms);
                 }
             }
             Some(from_supervisor::Kind::Ended(ended)) => {
                 if let (Some(attempt), Some(outcome)) = (ended.attempt, ended.outcome) {
                     self.offers.ended(attempt.into());
+                    self.failing_gpus.ended(attempt.into(), &outcome, now.steady_ms);
                     self.outbox.ended(Attempt::from(attempt), outcome, ended.urgent);
                 }
             }
@@ -488,6 +502,7 @@ impl Worker {
         self.supervisor_faults = NodeCondition::default();
         self.crowding = None;
         self.held.clear();
+        self.failing_gpus.forget_attempts();
         self.offers.held(&self.held);
         self.epoch = None;
         self.recovered.extend(self.outbox.drain_ends());

@@ -13,6 +13,7 @@ struct World {
     /// The starts that the supervisor received: the first sequence number and the count.
     started: Vec<(u64, usize)>,
     hellos: Vec<session::Hello>,
+    now: Now,
 }
 
 impl World {
@@ -35,7 +36,12 @@ impl World {
             host: String::new(),
             gpus: Default::default(),
         };
-        let mut world = World { worker: Worker::new(config), started: vec![], hellos: vec![] };
+        let mut world = World {
+            worker: Worker::new(config),
+            started: vec![],
+            hellos: vec![],
+            now: Now::default(),
+        };
         let supervisor_id = vec![5; 16];
         let hello =
             supervisor::Hello { supervisor_id: supervisor_id.clone(), ..Default::default() };
@@ -47,7 +53,7 @@ impl World {
     }
 
     fn handle(&mut self, event: Event) {
-        for effect in self.worker.handle(Now::default(), event) {
+        for effect in self.worker.handle(self.now, event) {
             match effect {
                 Effect::ToSupervisor(message) => {
                     if let Some(to_supervisor::Kind::Start(start)) = message.kind {
@@ -227,4 +233,106 @@ fn changed_gpus_are_reported_so_that_an_older_leader_uses_no_missing_one() {
         let labels = hello.labels.iter().map(|label| format!("{}={}", label.key, label.value));
         assert_eq!(Vec::from_iter(labels).join(" "), expected);
     }
+}
+
+impl World {
+    fn with_three_gpus() -> World {
+        let mut world = World::registered();
+        let numbered = vec![Gpu::default(); 3];
+        world.handle(Event::FoundGpus(Gpus { numbered, ..Gpus::default() }));
+        world
+    }
+
+    fn answer_hello(&mut self) {
+        let hello_number = self.hellos.last().unwrap().number;
+        let welcome =
+            Welcome { epoch: 1, supervisor_id: vec![5; 16], hello_number, ..Welcome::default() };
+        self.receive(to_worker::Kind::Welcome(welcome));
+    }
+
+    /// Starts an element of a run of the job `train` on a GPU.
+    fn start_on_gpu(&mut self, run: u64, gpu: u32) -> Option<proto::job::Attempt> {
+        self.answer_hello();
+        let index = self.started.len() as u32;
+        let resources = proto::resources(Resources::default(), &Counted::of_gpus(1_000));
+        let assignment = Assignment {
+            seq: u64::from(index) + 1,
+            run,
+            job_name: "train".to_owned(),
+            items: vec![AssignedElement { index, attempt: 1, item: None }],
+            spec: Some(proto::job::Task { resources: Some(resources), ..Default::default() }),
+            gpus: 1 << gpu,
+            ..Assignment::default()
+        };
+        self.receive(to_worker::Kind::Assign(Assign { epoch: 1, assignments: vec![assignment] }));
+
+        let element = model::Element { run: model::RunId(run), task: 0, index };
+        let attempt = Some(model::Attempt { element, number: 1 }.into());
+        let started = supervisor::Started { attempt, ..Default::default() };
+        let kind = Some(supervisor::from_supervisor::Kind::Started(started));
+        self.handle(Event::FromSupervisor(supervisor::FromSupervisor { kind }));
+        attempt
+    }
+
+    /// Runs elements on a GPU, each of which exits with this code after a second.
+    fn run_on_gpu(&mut self, run: u64, gpu: u32, code: i32, count: u32) {
+        for _ in 0..count {
+            let attempt = self.start_on_gpu(run, gpu);
+            self.now.steady_ms += 1_000;
+            let outcome = Some(model::Outcome::from_ending(model::Ending::Exited { code }).into());
+            let ended = supervisor::Ended { attempt, outcome, urgent: false };
+            let kind = Some(supervisor::from_supervisor::Kind::Ended(ended));
+            self.handle(Event::FromSupervisor(supervisor::FromSupervisor { kind }));
+        }
+    }
+
+    fn withheld_gpus_after(&mut self, seconds: u64) -> u64 {
+        self.answer_hello();
+        self.now.steady_ms += seconds * 1_000;
+        self.handle(Event::Timer);
+        self.hellos.last().unwrap().missing_gpus
+    }
+}
+
+#[test]
+fn a_gpu_on_which_a_task_keeps_failing_is_not_offered_for_growing_pauses() {
+    let mut world = World::with_three_gpus();
+    world.start_on_gpu(1, 0);
+    world.run_on_gpu(1, 1, 1, 4);
+    assert_eq!(world.withheld_gpus_after(0), 0);
+
+    for pause_s in [60, 240] {
+        world.run_on_gpu(1, 1, 1, 1);
+        assert_eq!(world.withheld_gpus_after(pause_s - 1), 0b10);
+        assert_eq!(world.withheld_gpus_after(1), 0);
+    }
+
+    // One success makes up for all failures.
+    world.run_on_gpu(1, 1, 0, 1);
+    world.run_on_gpu(1, 1, 1, 4);
+    assert_eq!(world.withheld_gpus_after(0), 0);
+}
+
+#[test]
+fn separate_jobs_find_a_bad_gpu_and_a_failure_on_another_clears_it() {
+    let mut world = World::with_three_gpus();
+    world.run_on_gpu(1, 1, 1, 1);
+    world.run_on_gpu(2, 0, 0, 1);
+    for run in 3..7 {
+        world.run_on_gpu(run, 1, 1, 1);
+    }
+    assert_eq!(world.withheld_gpus_after(0), 0b10);
+
+    world.run_on_gpu(7, 2, 1, 1);
+    assert_eq!(world.withheld_gpus_after(0), 0);
+}
+
+#[test]
+fn a_broken_job_takes_no_gpu_away() {
+    // An earlier version of the job still runs, so all attempts get the same GPU.
+    let mut world = World::with_three_gpus();
+    world.start_on_gpu(1, 0);
+    world.withheld_gpus_after(100);
+    world.run_on_gpu(2, 1, 1, 20);
+    assert!(world.hellos.iter().all(|hello| hello.missing_gpus == 0));
 }
