@@ -7,9 +7,9 @@ use std::time::Duration;
 use testkit::Rng;
 
 use super::{Event, any_machine};
-use crate::doctor;
 use crate::fleet::{Fleet, at_once};
 use crate::machine::Machine;
+use crate::{doctor, polling};
 
 pub(super) const EVENT: Event = Event {
     name: "missing-mount",
@@ -43,7 +43,7 @@ fn inject(fleet: &Fleet, broken: &Machine, _: &mut Rng) {
     }
     assert_eq!(fleet.node_of(broken).unwrap()["state"], "ready");
 
-    // A node is avoided only for as long as the run lasts.
+    // The node is named for as long as the run lasts, or until it has the directory.
     let client = &fleet.controls()[0];
     let run =
         client.run("windlass run -d --array 1-100000 --retries 3 --cwd /srv/project -- sleep 0.2");
@@ -51,6 +51,15 @@ fn inject(fleet: &Fleet, broken: &Machine, _: &mut Rng) {
     client.run(&format!("windlass cancel {}", run.trim()));
     fleet.until_ended(run.trim(), TIMEOUT);
 
+    broken.run("mkdir -p /srv/project");
+    polling::within(doctor::TIMEOUT, || {
+        match doctor::find(client, &["node_avoided"], Some(broken)) {
+            Ok(_) => Err(format!("{} is still said to lack its directory", broken.name)),
+            Err(_) => Ok(()),
+        }
+    });
+
+    broken.run("rm -r /srv/project");
     at_once(fleet.all_but(broken), |machine| {
         machine.run("rm -r /srv/project");
     });

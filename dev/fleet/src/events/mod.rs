@@ -6,6 +6,7 @@
 mod clone;
 mod deleted_user;
 mod guides;
+mod hung_home;
 mod key_rotation;
 mod lasting_faults;
 mod maintenance;
@@ -61,6 +62,7 @@ pub(crate) const WITH_OWN_WORK: &[&Event] = &[
     &sick_disk::FROZEN,
     &maintenance::EVENT,
     &missing_mount::EVENT,
+    &hung_home::EVENT,
     &lasting_faults::EVENT,
 ];
 
