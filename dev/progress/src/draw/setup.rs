@@ -108,6 +108,8 @@ fn name_each_field(node: Node) {
         hello,
         lease_ms,
         extensions,
+        // Exempt: the planner sees one of these only when it has become one of the `unmet_needs`.
+        missing_directories,
         // Exempt: these are only shown, or passed on to tasks.
         version,
         containment,

@@ -244,7 +244,7 @@ impl World {
     }
 
     fn answer_hello(&mut self) {
-        let hello_number = self.hellos.last().unwrap().number;
+        let hello_number = self.hellos.last().expect("it has said hello").number;
         let welcome =
             Welcome { epoch: 1, supervisor_id: vec![5; 16], hello_number, ..Welcome::default() };
         self.receive(to_worker::Kind::Welcome(welcome));
@@ -290,7 +290,7 @@ impl World {
         self.answer_hello();
         self.now.steady_ms += seconds * 1_000;
         self.handle(Event::Timer);
-        self.hellos.last().unwrap().missing_gpus
+        self.hellos.last().expect("it has said hello").missing_gpus
     }
 }
 
