@@ -19,8 +19,11 @@ pub(crate) fn node_condition(degraded: &str, crowding: Option<&Crowding>) -> Nod
     let closed_by = crowding.filter(|crowding| crowding.tasks_max == 0);
     let fault = |part: &str| {
         for kind in FaultKind::ALL {
-            let words = kind.traits().words;
+            let traits = kind.traits();
+            let words = traits.words;
+            // A text does not say which directory or GPU a fault concerns.
             if !words.is_empty()
+                && traits.unfit_for != model::UnfitFor::Nothing
                 && let Some(cause) = part.strip_prefix(words)
             {
                 return NodeFault::new(kind, cause.trim_start_matches([':', ' ']));
