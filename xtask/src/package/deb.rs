@@ -89,3 +89,78 @@ fn fill(binary: &Path, root: &Path, tree: &Path) -> Result<()> {
 fn size_of(dir: &Path) -> Result<u64> {
     below(dir)?.iter().map(|path| Ok(dir.join(path).metadata()?.len())).sum()
 }
+
+#[cfg(test)]
+mod tests {
+    use tempfile::TempDir;
+
+    use super::*;
+
+    /// Stands in for systemd, with a file for each property of the service.
+    const SYSTEMCTL: &str = r#"systemctl() {
+        case "$*" in
+            *is-enabled*) test -e enabled ;;
+            enable*) touch enabled ;;
+            start*) touch active ;;
+            disable*) rm -f enabled active ;;
+        esac
+    }"#;
+
+    /// A root directory in which the package is installed, and its node has run.
+    fn machine(is_enabled: bool) -> TempDir {
+        let root = TempDir::new().unwrap();
+        for dir in ["run/systemd/system", "usr/share/windlass", "var/lib/windlass"] {
+            fs::create_dir_all(root.path().join(dir)).unwrap();
+        }
+        for file in ["usr/share/windlass/windlass.yaml", "var/lib/windlass/node.json", "active"] {
+            fs::write(root.path().join(file), "").unwrap();
+        }
+        if is_enabled {
+            fs::write(root.path().join("enabled"), "").unwrap();
+        }
+        root
+    }
+
+    /// Runs scripts of the package. Returns whether the service is then enabled, and whether it runs.
+    fn run(root: &TempDir, calls: &[&str]) -> [bool; 2] {
+        for call in calls {
+            let (script, arguments) = call.split_once(' ').unwrap();
+            let mut shell = Command::new("sh");
+            shell.args(["-c", &format!("{SYSTEMCTL}; . \"$0\"")]);
+            shell.arg(workspace::root().join("packaging/deb").join(script));
+            shell.args(arguments.split(' ')).env("DPKG_ROOT", root.path()).current_dir(root);
+            let done = shell.output().unwrap();
+            assert!(done.status.success(), "{call}: {done:?}");
+        }
+        ["enabled", "active"].map(|property| root.path().join(property).exists())
+    }
+
+    const REMOVE: [&str; 2] = ["prerm remove", "postrm remove"];
+    const INSTALL_AGAIN: [&str; 1] = ["postinst configure 0.3.0"];
+
+    #[test]
+    fn a_package_that_is_installed_again_brings_its_node_back_once() {
+        let root = machine(true);
+        assert_eq!(run(&root, &REMOVE), [false, false]);
+        assert_eq!(run(&root, &INSTALL_AGAIN), [true, true]);
+
+        fs::remove_file(root.path().join("active")).unwrap();
+        assert_eq!(run(&root, &INSTALL_AGAIN), [true, false], "an upgrade starts no node");
+    }
+
+    #[test]
+    fn no_node_comes_back_that_was_disabled_purged_or_deleted() {
+        let disabled = machine(false);
+        run(&disabled, &REMOVE);
+        assert_eq!(run(&disabled, &INSTALL_AGAIN), [false, false]);
+
+        let purged = machine(true);
+        run(&purged, &REMOVE);
+        assert_eq!(run(&purged, &["postrm purge", "postinst configure"]), [false, false]);
+
+        let deleted = machine(true);
+        run(&deleted, &REMOVE);
+        fs::remove_dir_all(deleted.path().join("var/lib/windlass")).unwrap();
+        assert_eq!(run(&deleted, &INSTALL_AGAIN), [false, false]);
+    }
+}
