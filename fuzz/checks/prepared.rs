@@ -46,6 +46,7 @@ pub(crate) fn batches() -> Vec<Batch> {
             last_run: 1_000,
             how: "restore".to_owned(),
             because: None,
+            is_rehearsal: false,
         })],
         vec![Kind::EndRecovery(record::EndRecovery { incarnation: 2 })],
     ];

@@ -14,6 +14,8 @@ named_enum! {
         StartFailed = "start_failed",
         /// A data disk takes no writes.
         DiskFailed = "disk_failed",
+        /// A control node runs on an older copy of its data.
+        DataReverted = "data_reverted",
         /// A clock differs from the others, or from the cluster's time.
         ClockWrong = "clock_wrong",
         /// A certificate has expired, is not valid yet, or cannot be read.
@@ -30,6 +32,8 @@ named_enum! {
         NoLeader = "no_leader",
         /// After a restore or a recovery, no task starts while those of the old cluster may run.
         Recovering = "recovering",
+        /// The cluster is the rehearsal of a restore, and starts and sends nothing.
+        Rehearsal = "rehearsal",
         /// The lease of a node has expired.
         NodeLost = "node_lost",
         /// A node is not connected, and not known to be lost.

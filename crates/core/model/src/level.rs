@@ -168,6 +168,10 @@ levels! {
         SAFE_DEFAULTS,
         /// A registered job remembers how its runs have ended, and default receivers get the alerts that it sends to nobody.
         JOB_HEALTH,
+        /// Workers come back after a restore or a recovery without a join token.
+        FORMER_WORKERS,
+        /// A restore can be a rehearsal.
+        REHEARSALS,
         /// Runs can be kept for good, and purged by their numbers.
         KEPT_RUNS,
         /// A tick that was skipped for overlap is awaited, and an awaited schedule keeps the results of a whole backfill.

@@ -4,6 +4,8 @@
 pub const START: &str = "systemctl start windlass";
 /// Restarts a node.
 pub const RESTART: &str = "systemctl restart windlass";
+/// Gives a control node a new journal, which the leader fills.
+pub const RENEW_JOURNAL: &str = "systemctl stop windlass && mv DATA_DIR/journal DATA_DIR/journal-$(date +%s) && systemctl start windlass";
 /// Keeps the clock of a machine right.
 pub const SET_CLOCK: &str = "timedatectl set-ntp true";
 /// Shows the end of a node's log.

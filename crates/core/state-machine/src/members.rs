@@ -59,6 +59,8 @@ pub struct Members {
     join_tokens: OrdMap<JoinTokenId, Arc<JoinToken>>,
     /// Removed nodes, and until when they are remembered, Unix milliseconds.
     revoked: OrdMap<NodeId, u64>,
+    /// The worker-only members of earlier incarnations that have neither come back nor been removed.
+    former_workers: OrdMap<NodeId, Arc<Member>>,
 }
 
 impl Members {
@@ -112,6 +114,17 @@ impl Members {
         self.revoked.iter().map(|(node, until_ms)| (*node, *until_ms))
     }
 
+    /// A worker from before a restore or a recovery. It is no member, but may become one without a
+    /// join token.
+    pub fn former_worker(&self, node: NodeId) -> Option<&Arc<Member>> {
+        self.former_workers.get(&node)
+    }
+
+    /// All such workers, ordered by id.
+    pub fn former_workers(&self) -> impl Iterator<Item = (NodeId, &Arc<Member>)> {
+        self.former_workers.iter().map(|(node, member)| (*node, member))
+    }
+
     /// Whether both share the same data in memory. This is cheap; `false` does not mean that they
     /// differ.
     pub fn ptr_eq(&self, other: &Members) -> bool {
@@ -119,7 +132,16 @@ impl Members {
     }
 
     pub(crate) fn set(&mut self, node: NodeId, member: Member) {
+        self.former_workers.remove(&node);
         self.by_id.insert(node, Arc::new(member));
+    }
+
+    pub(crate) fn add_former_worker(&mut self, node: NodeId, member: Arc<Member>) {
+        self.former_workers.insert(node, member);
+    }
+
+    pub(crate) fn remove_former_worker(&mut self, node: NodeId) {
+        self.former_workers.remove(&node);
     }
 
     /// Sets or clears the drain of a member; returns the previous one.
@@ -148,7 +170,7 @@ impl Members {
         self.by_id.remove(&node)
     }
 
-    /// Removes everything: after a recovery all nodes have to join again.
+    /// Removes everything, for a new incarnation.
     pub(crate) fn clear(&mut self) {
         *self = Members::default();
     }
@@ -176,6 +198,8 @@ impl Members {
     }
 
     pub(crate) fn is_consistent(&self) -> bool {
-        !self.by_id.keys().any(|node| self.revoked.contains_key(node))
+        let has_left =
+            |node| self.revoked.contains_key(node) || self.former_workers.contains_key(node);
+        !self.by_id.keys().any(has_left)
     }
 }

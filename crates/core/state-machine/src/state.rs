@@ -36,6 +36,7 @@ use crate::turns::Turns;
 pub struct State {
     pub(crate) cluster: Option<Cluster>,
     pub(crate) is_recovering: bool,
+    pub(crate) is_rehearsal: bool,
     pub(crate) outlast: Outlast,
     /// The highest level of any applied batch.
     pub(crate) level: u32,
@@ -137,6 +138,12 @@ impl State {
     /// placed.
     pub fn is_recovering(&self) -> bool {
         self.is_recovering
+    }
+
+    /// Whether this incarnation only tries a snapshot out. Its recovery never ends, so nothing is
+    /// placed, and its schedules do not tick.
+    pub fn is_rehearsal(&self) -> bool {
+        self.is_rehearsal
     }
 
     /// How long attempts may outlast an outage.

@@ -19,6 +19,8 @@ use crate::lock;
 const FREE_BYTES_MIN: u64 = 192 << 20;
 pub(crate) const IDENTITY: &str = "node.json";
 const LIFE: &str = "life";
+/// An empty file that marks the rehearsal of a restore.
+pub const REHEARSAL: &str = "rehearsal";
 /// These contain data of jobs, and their files are created with the umask. The data directory
 /// itself may have existed before with wider permissions.
 const PRIVATE_DIRS: [&str; 2] = ["history", "blobs"];
@@ -207,6 +209,11 @@ fn to_json(identity: &Identity) -> Vec<u8> {
     let mut text = serde_json::to_vec_pretty(identity).expect("an identity can be serialized");
     text.push(b'\n');
     text
+}
+
+/// Whether this directory holds the rehearsal of a restore. Its node must never act outside of its machine.
+pub fn is_rehearsal(dir: &Path) -> bool {
+    dir.join(REHEARSAL).exists()
 }
 
 /// Whether a node has been initialized in this directory.

@@ -203,6 +203,12 @@ pub enum StartError {
         /// The incarnation of the cluster now.
         found: u16,
     },
+    /// The rehearsal of a restore was started with `join`.
+    #[error(
+        "the data directory holds the rehearsal of a restore, which joins no cluster{hint}",
+        hint = Hint("start it with `windlass up`, or join with an empty data directory")
+    )]
+    RehearsalJoins,
     /// A new member cannot reach any control node.
     #[error(
         "no control node of the cluster can be reached{hint}",

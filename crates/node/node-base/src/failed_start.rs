@@ -62,6 +62,7 @@ pub fn fault_of(error: &StartError) -> Option<StartFault> {
         | E::Roles { .. }
         | E::NoControlNode
         | E::OtherAuthority
+        | E::RehearsalJoins
         | E::StaleIncarnation { .. } => StartFault::Join,
         E::Unfinished { .. } | E::FormerSupervisor(_) => StartFault::Recovery,
         E::Keys { .. } | E::OldSupervisor(_) | E::Ended(_) | E::Thread(_) => StartFault::Other,

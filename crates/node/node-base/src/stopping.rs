@@ -11,7 +11,7 @@ pub enum StopReason {
     Failed(String),
     /// It was closed, and its tasks continue.
     Closed,
-    /// Its disk has failed and works again, so a new daemon should take over its tasks.
+    /// A new daemon should take over: its disk has failed and works again, or its cluster was restored.
     Restart,
 }
 

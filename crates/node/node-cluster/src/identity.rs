@@ -52,6 +52,8 @@ pub struct NodeIdentity {
     pub condition: watch::Sender<model::NodeCondition>,
     /// A worker has got no answer to its join token, and has started as the one it was.
     pub has_untried_token: bool,
+    /// The node rehearses a restore.
+    pub is_rehearsal: bool,
 }
 
 /// The file for the settings that the node joined with. The node itself does not read it.
@@ -277,7 +279,14 @@ fn load(
     let credentials = Credentials::new(trust, &own, Clock::wall())?;
     let dialer = Dialer::new(credentials.clone());
     let contacts = Contacts::open(&data_dir.path, node, dialer.clone());
-    let contacts = contacts.with_seeds(seeds(data_dir, config));
+    let is_rehearsal = node_base::data_dir::is_rehearsal(&data_dir.path);
+    let contacts = if is_rehearsal {
+        // A control node of the live cluster would stop on meeting the higher incarnation.
+        contacts.set(std::iter::empty());
+        contacts
+    } else {
+        contacts.with_seeds(seeds(data_dir, config))
+    };
     let authority = authority.map(Arc::new);
     let contacts = Arc::new(contacts);
     let gossip = Gossip::new(credentials.clone());
@@ -293,6 +302,7 @@ fn load(
         api_certificate_until_s: Arc::default(),
         condition: watch::Sender::default(),
         has_untried_token: false,
+        is_rehearsal,
     })
 }
 

@@ -13,6 +13,7 @@ use model::{Attempt, Hinted, NodeId, Refused};
 use peer::{CallError, Dialer, Lane, journal_number};
 use prost::Message;
 use proto::peer::{Placed, Request, Response, request, response};
+use tokio::sync::watch;
 
 use super::clock_check;
 use super::contacts::Contacts;
@@ -25,6 +26,12 @@ pub(crate) const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long one request may take.
 const ASK_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Why a node that has lost entries refuses requests.
+pub(crate) const REVERTED: Hinted = Hinted::constant(
+    "this node runs on an older copy of its data: it has lost entries of the journal that it had acknowledged",
+    "use another node meanwhile; stop this one, move `journal` out of its data directory, and start it again",
+);
 
 /// Which node leads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,6 +52,8 @@ pub struct LeaderClient {
     pub dialer: Arc<Dialer>,
     /// The reason for refusing all requests, once this node's disk has failed.
     pub disk_fault: Arc<OnceLock<Hinted>>,
+    /// The leader has said that this node has lost entries, so all requests are refused.
+    pub is_reverted: watch::Sender<bool>,
 }
 
 /// Why a request has no answer.
@@ -81,6 +90,9 @@ impl LeaderClient {
             loop {
                 if let Some(fault) = self.disk_fault.get() {
                     return Err(Refused::unavailable(fault.clone()));
+                }
+                if *self.is_reverted.borrow() {
+                    return Err(Refused::unavailable(REVERTED));
                 }
                 let now = leadership.borrow_and_update().clone();
                 if let Leadership::Dead(reason) = now {

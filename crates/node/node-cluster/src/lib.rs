@@ -4,6 +4,7 @@
 //!  config         how the node takes part in its cluster
 //!  identity       who this node is: loaded, joined, or the first node of a new cluster
 //!  renewal        keeps its certificate valid
+//!  after_restore  brings a worker into the incarnation that has replaced its own
 //!  address        the address by which other machines reach it, and its changes
 //!  peer_listener  the listener for peers, open only if the node expects any
 //!  contacts       the addresses of the control nodes, stored for the next start
@@ -11,6 +12,7 @@
 //!  gossip         tells other members who is there, where, and how busy
 //!  health         clocks and disks of the voters, and whether this node may lead
 //!  leader         finds the leader and sends requests to it
+//!  reverted       finds out that this control node runs on an older copy of its data
 //!  leader_hook    runs the operator's command when this node becomes the leader
 //!  wire           the leader's answers as messages
 //!  read, commit   linearizable reads and changes of the state, at any control node
@@ -43,6 +45,7 @@
 )]
 
 pub mod address;
+pub mod after_restore;
 pub mod api_proxy;
 pub mod callers;
 pub mod clock_check;
@@ -70,6 +73,7 @@ pub mod read;
 pub mod renewal;
 pub mod repair;
 mod required_level;
+pub mod reverted;
 pub mod session;
 pub mod snapshot;
 pub mod store;

@@ -7,6 +7,7 @@
 //!                 node.pem         the node's certificate and its key: one file, so that they never part
 //!                 joining.key      the key of a join that was not answered yet
 //!                 next.key         the same for a renewal
+//!                 removed          empty; the node was told that it is removed, and has had no certificate since
 //! ```
 //!
 //! All are PEM files that only their owner can read, and they are replaced atomically. A key that other users
@@ -31,6 +32,7 @@ const AUTHORITY_KEY: &str = "authority.key";
 const NODE_IDENTITY: &str = "node.pem";
 const JOINING_KEY: &str = "joining.key";
 const NEXT_KEY: &str = "next.key";
+const REMOVED: &str = "removed";
 /// The maximum size of a file, in bytes.
 const FILE_BYTES_MAX: u64 = 64 << 10;
 
@@ -121,7 +123,18 @@ impl IdentityFiles {
     pub fn save_own(&self, own: &OwnCertificate) -> Result<(), Error> {
         let certificate = certificate_pem(&own.certificate);
         let key = own.key.to_der();
-        self.write(NODE_IDENTITY, &(certificate + &pem("PRIVATE KEY", key.secret_der())))
+        self.write(NODE_IDENTITY, &(certificate + &pem("PRIVATE KEY", key.secret_der())))?;
+        self.remove(REMOVED)
+    }
+
+    /// Records that the cluster has removed this node. A snapshot from before would not know that.
+    pub fn note_removal(&self) -> Result<(), Error> {
+        self.write(REMOVED, "")
+    }
+
+    /// Whether that was recorded.
+    pub fn was_removed(&self) -> bool {
+        self.dir.join(REMOVED).exists()
     }
 
     /// The key for joining the cluster. It is created on the first attempt and kept until the join succeeds,
@@ -236,6 +249,11 @@ impl IdentityFiles {
     fn damaged(&self, name: &str, why: impl ToString) -> Error {
         Error::Damaged { path: self.dir.join(name), why: why.to_string() }
     }
+}
+
+/// Whether a data directory has the key of an authority.
+pub fn has_authority(data_dir: &Path) -> bool {
+    data_dir.join("peer").join(AUTHORITY_KEY).exists()
 }
 
 /// Encodes a certificate as PEM.

@@ -66,6 +66,7 @@ pub use join::{JoinError, JoinInfo, Joined, join};
 pub use journal_transport::{JournalTransport, journal_number};
 pub use key::{NodeKey, PublicKey};
 pub use listen::{Listener, Refusals};
+pub use readmit::Readmitted;
 pub use rustls::pki_types::CertificateDer;
 pub use service::Service;
 pub use token::{Fault as JoinTokenFault, JoinToken};

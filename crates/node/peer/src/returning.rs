@@ -43,10 +43,12 @@ impl ReturningNode {
         Ok(ReturningNode { certificate, unverified, old_key, key, token })
     }
 
-    /// What its certificate says, if that is trusted in everything but its dates.
+    /// What its certificate says, if that is trusted in everything but its dates. It may be of an earlier incarnation.
     pub fn certified(&self, trust: &Trust) -> Result<CertificateInfo, Refusal> {
+        let mut trust = trust.clone();
+        trust.incarnation = trust.incarnation.min(self.unverified.identity.incarnation);
         let usage = webpki::KeyUsage::client_auth();
-        verify::check(trust, &self.certificate, usage, self.unverified.until_s)
+        verify::check(&trust, &self.certificate, usage, self.unverified.until_s)
     }
 }
 
@@ -84,6 +86,13 @@ mod tests {
         assert_eq!(read(&authority, &next).unwrap_err(), "possession of the key is not proved");
         let foreign = read(&stranger, &old).unwrap().certified(&trust);
         assert_eq!(foreign, Err(Refusal::UnknownAuthority));
+
+        trust.incarnation = 2;
+        assert_eq!(returning.certified(&trust).unwrap().identity, identity);
+        assert_eq!(read(&stranger, &old).unwrap().certified(&trust), foreign);
+        trust.incarnation = 0;
+        assert!(matches!(returning.certified(&trust), Err(Refusal::Incarnation { .. })));
+        trust.incarnation = 1;
 
         // The revocation has outlived the certificate.
         trust.revoke(node, None, 1, NOW_S);

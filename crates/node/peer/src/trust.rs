@@ -43,7 +43,7 @@ pub enum Refusal {
     /// It was issued before a restore or a recovery, or after one that this node does not know of yet.
     #[error(
         "the certificate is for incarnation {found} of the cluster, which is in incarnation {expected}{hint}",
-        hint = Hint("after a restore or a recovery, a node must join again")
+        hint = Hint("after a restore or a recovery, workers ask for a new certificate, and control nodes must join again")
     )]
     Incarnation {
         /// The incarnation known to this node.

@@ -176,7 +176,7 @@ impl World {
         };
         let last_run = (last_run / ROUND + 1) * ROUND;
         let how = how.to_owned();
-        let kind = Kind::Recover(Recover { incarnation, last_run, how, because: None });
+        let kind = Kind::Recover(Recover { incarnation, last_run, how, ..Default::default() });
         let batch = Batch { header: Some(header), commands: vec![Command { kind: Some(kind) }] };
         self.append(Entry { leader, record: state_machine::encode(&batch).into() });
 

@@ -265,7 +265,7 @@ impl Leases {
         self.recovery_ms = None;
         let Some(confirmed_ms) = self.confirmed_ms else { return };
         let Some(cluster) = state.cluster() else { return };
-        if !state.is_recovering() {
+        if !state.is_recovering() || state.is_rehearsal() {
             return;
         }
         let leases = state.nodes().values().map(|node| node.lease_ms);

@@ -48,7 +48,7 @@ impl Ticker {
         batcher: &mut Batcher,
     ) {
         let now_ms = now.unix_ms;
-        if !batcher.takes_ticks() {
+        if !batcher.takes_ticks() || state.is_rehearsal() {
             return;
         }
         if state.cluster_time().ticked_until_ms > now_ms.saturating_add(REWIND_MS_MIN) {
@@ -146,6 +146,9 @@ impl Ticker {
 
 /// When to look for ticks next, on the monotonic clock.
 pub(super) fn wake_ms(state: &State, now: Now) -> Option<u64> {
+    if state.is_rehearsal() {
+        return None;
+    }
     let wait_ms = state.jobs().next_due_ms()?.saturating_sub(now.unix_ms);
     Some(now.steady_ms + wait_ms.min(SLEEP_MS_MAX))
 }

@@ -108,9 +108,15 @@ pub(crate) fn set_key(
     if state.members.is_revoked(node) {
         return Err(Refusal::NodeRevoked { node });
     }
-    let member = Member::clone(state.members.get(node).ok_or(Refusal::UnknownNode { node })?);
+    let returns = matches!(set.after_expiry, Some(AfterExpiry::FormerWorker(_)));
+    // The first member is the control node, which `SetMember` admits only while there is no other.
+    let may_return = returns && !state.members.is_empty();
+    let former = if may_return { state.members.former_worker(node) } else { None };
+    let is_former = former.is_some();
+    let member = former.or(state.members.get(node)).ok_or(Refusal::UnknownNode { node })?;
+    let member = Member::clone(member);
     // The answer to the same request was lost.
-    if member.key_hash == Some(key_hash) {
+    if member.key_hash == Some(key_hash) && !is_former {
         return Ok(Answer::MemberSet);
     }
 
@@ -119,7 +125,12 @@ pub(crate) fn set_key(
             AfterExpiry::OldKeyHash(old) if member.key_hash == Some(read_key_hash(old)?) => {
                 "its certificate was out of date, and it has shown its key"
             }
-            AfterExpiry::OldKeyHash(_) => return Err(Refusal::MemberKeyUnknown { node }),
+            AfterExpiry::FormerWorker(_) if is_former => {
+                "it has shown its certificate from before the restore or recovery"
+            }
+            AfterExpiry::OldKeyHash(_) | AfterExpiry::FormerWorker(_) => {
+                return Err(Refusal::MemberKeyUnknown { node });
+            }
             AfterExpiry::TokenId(id) => {
                 let token = valid_token(state, context, join_token_id(id)?, member.roles)?;
                 if token.used_by.len() >= token.uses_max as usize {
@@ -136,6 +147,13 @@ pub(crate) fn set_key(
 
     state.members.set(node, Member { key_hash: Some(key_hash), ..member });
     Ok(Answer::MemberSet)
+}
+
+pub(crate) fn level_of_key(set: &SetMemberKey) -> u32 {
+    match set.after_expiry {
+        Some(AfterExpiry::FormerWorker(_)) => level::FORMER_WORKERS,
+        _ => level::MEMBER_KEYS,
+    }
 }
 
 /// The join token with this id, unless it has expired or does not allow these roles.

@@ -5,14 +5,15 @@
 //! lost majority. No leader may place anything until one has waited for the longest time that any
 //! node may have kept its tasks.
 //!
-//! All members are removed and have to join again, because certificates of the previous incarnation
-//! are no longer valid. The epochs of an incarnation are higher than all epochs of earlier ones, so
-//! messages from and to nodes of an earlier incarnation never count, however often their epochs had
-//! been raised there.
+//! All members are removed, because certificates of the previous incarnation are no longer valid.
+//! The workers are remembered, so that they can come back without a join token. The epochs of an
+//! incarnation are higher than all epochs of earlier ones, so messages from and to nodes of an
+//! earlier incarnation never count, however often their epochs had been raised there.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use model::{Actor, Cause, NodeId, OnLost, RunId};
+use model::{Actor, Cause, NodeId, OnLost, RunId, level};
 use proto::record::{EndRecovery, Recover};
 
 use super::register_node::lose_attempts;
@@ -20,6 +21,7 @@ use crate::answer::{Answer, Refusal};
 use crate::change::{Action, Change};
 use crate::context::Context;
 use crate::event::Event;
+use crate::members::Member;
 use crate::scheduling;
 use crate::state::{Cluster, State};
 
@@ -47,9 +49,10 @@ pub(crate) fn begin(
     let cluster = Cluster { incarnation, ..before };
     state.cluster = Some(cluster);
     state.is_recovering = true;
+    state.is_rehearsal = recover.is_rehearsal;
     state.outlast.recovery_wait_ms = state.wait_after_recovery_ms();
     state.last_run = state.last_run.max(RunId(recover.last_run));
-    state.clear_members();
+    dismiss_members(state, context);
     scheduling::mark_restored(state, context);
     void_nodes(state, context, cluster);
     let because = recover.because.clone().unwrap_or_default();
@@ -60,6 +63,33 @@ pub(crate) fn begin(
         None,
     ));
     Ok(Answer::Recovering { incarnation })
+}
+
+impl State {
+    /// The workers that can come back without a join token if the cluster continues from this state.
+    ///
+    /// Control nodes have a journal of the former incarnation, and pools replace their machines. A
+    /// member that has never registered is not in `node ls`, so nobody could know that it may return.
+    pub fn workers_that_may_return(&self) -> impl Iterator<Item = (NodeId, &Arc<Member>)> {
+        let machines = self.pools.iter().flat_map(|pool| pool.machines.values());
+        let of_pools: BTreeSet<NodeId> = machines.filter_map(|machine| machine.node).collect();
+        let known = self.members.iter().chain(self.members.former_workers());
+        known.filter(move |(node, member)| {
+            !member.roles.control && !of_pools.contains(node) && self.node(*node).is_some()
+        })
+    }
+}
+
+/// Removes all members, and remembers the workers.
+fn dismiss_members(state: &mut State, context: &Context) {
+    let workers = state.workers_that_may_return().map(|(node, member)| (node, member.clone()));
+    let workers: Vec<_> = workers.collect();
+    state.clear_members();
+    if context.level >= level::FORMER_WORKERS {
+        for (node, member) in workers {
+            state.members.add_former_worker(node, member);
+        }
+    }
 }
 
 /// Leaves the assignments in place, but in an epoch and under numbers that are never sent to a node
@@ -83,7 +113,7 @@ pub(crate) fn end(
     end: &EndRecovery,
 ) -> Result<Answer, Refusal> {
     let current = state.cluster.ok_or(Refusal::NotFounded)?.incarnation;
-    if !state.is_recovering || u32::from(current) != end.incarnation {
+    if !state.is_recovering || state.is_rehearsal || u32::from(current) != end.incarnation {
         return Err(Refusal::NotRecovering { given: end.incarnation });
     }
     state.is_recovering = false;

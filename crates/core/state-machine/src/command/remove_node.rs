@@ -120,6 +120,7 @@ fn forget(state: &mut State, node: NodeId, epoch: u64, now_ms: u64) {
     state.epoch_floor = state.epoch_floor.max(epoch);
     state.set_unmet_needs(node, Vec::new());
     state.set_planned_drain(node, None);
+    state.members.remove_former_worker(node);
     // The worker part that the leader runs for it may say hello once more before it ends.
     let has_driver = state.nodes.remove(&node).is_some_and(|node| node.has_driver());
     if has_driver || state.members.get(node).is_some() {

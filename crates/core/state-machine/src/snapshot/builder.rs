@@ -67,6 +67,7 @@ impl StateBuilder {
             Kind::Token(token) => self.token(&token),
             Kind::Access(item) => crate::access::snapshot::add(&mut self.state.access, *item),
             Kind::Member(member) => self.member(&member),
+            Kind::FormerWorker(member) => self.former_worker(&member),
             Kind::JoinToken(token) => self.join_token(&token),
             Kind::RevokedNode(revoked) => self.revoked(&revoked),
             Kind::Version(version) => jobs::add_version(&mut self.state, version),
@@ -155,6 +156,7 @@ impl StateBuilder {
                 u16::try_from(header.incarnation).map_err(|_| "the incarnation is out of range")?;
             state.cluster = Some(Cluster { id, incarnation });
             state.is_recovering = header.is_recovering;
+            state.is_rehearsal = header.is_rehearsal;
         }
         Ok(())
     }
@@ -316,6 +318,21 @@ impl StateBuilder {
     }
 
     fn member(&mut self, item: &proto::record::Member) -> ItemResult {
+        let (node, member) = self.read_new_member(item)?;
+        self.state.members.set(node, member);
+        Ok(())
+    }
+
+    fn former_worker(&mut self, item: &proto::record::Member) -> ItemResult {
+        let (node, member) = self.read_new_member(item)?;
+        self.state.members.add_former_worker(node, member.into());
+        Ok(())
+    }
+
+    fn read_new_member(
+        &self,
+        item: &proto::record::Member,
+    ) -> Result<(model::NodeId, crate::Member), String> {
         let (node, mut member) =
             command::member::read(item).map_err(|refusal| refusal.to_string())?;
         if self.state.members.get(node).is_some() {
@@ -332,8 +349,7 @@ impl StateBuilder {
             let key_hash = command::member::read_key_hash(&item.key_hash);
             member.key_hash = Some(key_hash.map_err(|refusal| refusal.to_string())?);
         }
-        self.state.members.set(node, member);
-        Ok(())
+        Ok((node, member))
     }
 
     fn join_token(&mut self, token: &proto::record::JoinToken) -> ItemResult {

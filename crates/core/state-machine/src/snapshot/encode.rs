@@ -96,6 +96,7 @@ fn header(state: &State) -> Kind {
         cluster_id: state.cluster.map(|cluster| cluster.id.to_bytes()).unwrap_or_default(),
         incarnation: state.cluster.map_or(0, |cluster| cluster.incarnation.into()),
         is_recovering: state.is_recovering,
+        is_rehearsal: state.is_rehearsal,
         epoch_floor: state.epoch_floor,
         last_webhook: state.webhooks.last_id,
         time: state.cluster_time.to_message(),
@@ -167,7 +168,9 @@ fn members(state: &State) -> impl Iterator<Item = Kind> + '_ {
     let revoked = state.members.revoked().map(|(node, until_ms)| {
         Kind::RevokedNode(proto::record::RevokedNode { node_id: node.to_bytes(), until_ms })
     });
-    members.chain(tokens).chain(revoked)
+    let former = state.members.former_workers();
+    let former = former.map(|(id, member)| Kind::FormerWorker(self::member(id, member)));
+    members.chain(tokens).chain(revoked).chain(former)
 }
 
 fn member(id: NodeId, member: &Member) -> proto::record::Member {

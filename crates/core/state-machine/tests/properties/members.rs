@@ -2,12 +2,12 @@
 //! removed.
 
 use model::level;
-use proto::record::set_member_key::AfterExpiry;
+use proto::record::set_member_key::{AfterExpiry, FormerWorker};
 use proto::record::{self, command::Kind};
 use state_machine::{Answer, Members, Refusal};
 
-use crate::steps::{node_id, register, remove, set_member, set_member_key, with_old_key};
-use crate::world::World;
+use crate::steps::{node_id, recover, register, remove, set_member, set_member_key, with_old_key};
+use crate::world::{World, restored};
 
 const TOKEN: [u8; 8] = [5; 8];
 
@@ -157,4 +157,57 @@ fn ten_thousand_workers_fit_beside_the_control_nodes_from_their_level_on() {
     let full = Answer::Refused(Refusal::MembersFull { most: 10_000 });
     assert_eq!(apply(level::MANY_MEMBERS - 1, admit(2)), [full]);
     assert_eq!(apply(level::MANY_MEMBERS, admit(2)), [Answer::Admitted]);
+}
+
+/// Node 1 is a control node, and the nodes 3 to 6 are workers. Node 6 has never registered.
+fn with_workers() -> World {
+    let mut world = crate::new_cluster();
+    world.apply(set_member(0, true), (1, 1));
+    world.apply(token(9), (1, 1));
+    world.apply(admit(1), (1, 1));
+    for node in 3..=6 {
+        let Kind::AdmitNode(mut worker) = admit(node) else { unreachable!() };
+        worker.member.as_mut().unwrap().control = false;
+        assert_eq!(world.apply(Kind::AdmitNode(worker), (1, 1)), [Answer::Admitted]);
+    }
+    for node in [1, 3, 4, 5] {
+        world.apply(register(node, node, 1), (1, 1));
+    }
+    world
+}
+
+fn comes_back(world: &mut World, node: u8, key: u8) -> bool {
+    let former = Some(AfterExpiry::FormerWorker(FormerWorker {}));
+    world.apply(set_member_key(node, key, former), (1, 1)) == [Answer::MemberSet]
+}
+
+#[test]
+fn after_a_recovery_only_workers_that_were_not_removed_come_back() {
+    let mut world = with_workers();
+    world.apply(remove(&world.state, 4, true, false), (1, 1));
+    // The second one happens before any worker is back.
+    for _ in 0..2 {
+        world.apply(recover(&world.state, 0, 1), (1, 1));
+    }
+    world.state = restored(&world.state, 100);
+    assert!(!comes_back(&mut world, 3, 30), "the control node has to be the first member");
+    assert_eq!(world.apply(set_member(0, true), (1, 1)), [Answer::MemberSet]);
+    world.apply(remove(&world.state, 5, true, false), (1, 1));
+
+    let renewal = world.apply(set_member_key(3, 30, None), (1, 1));
+    assert_eq!(renewal, [Answer::Refused(Refusal::UnknownNode { node: node_id(3) })]);
+    let back = [1, 3, 4, 5, 6, 7].map(|node| comes_back(&mut world, node, 30));
+    assert_eq!(back, [false, true, false, false, false, false]);
+    assert!(comes_back(&mut world, 3, 30), "a repeated request");
+    assert!(!comes_back(&mut world, 3, 31), "a copy of the node");
+    assert_eq!(world.state.members().len(), 2);
+    assert_eq!(world.state.members().former_workers().count(), 0);
+}
+
+#[test]
+fn no_worker_is_remembered_below_its_level() {
+    let mut world = with_workers();
+    world.apply_at(level::FORMER_WORKERS - 1, recover(&world.state, 0, 1), (1, 1));
+    assert!(world.state.is_recovering());
+    assert_eq!(world.state.members().former_workers().count(), 0);
 }

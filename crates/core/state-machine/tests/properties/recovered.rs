@@ -5,7 +5,9 @@ use model::RunId;
 use proto::record::{self, command::Kind};
 use state_machine::{Answer, PickRefusal, Refusal};
 
-use crate::steps::{end_recovery, lose, node_id, place, recover, register, report, submit};
+use crate::steps::{
+    REHEARSED, end_recovery, lose, node_id, place, recover, register, report, submit,
+};
 use crate::world::{World, restored};
 
 /// Node 0 has a lease and node 2 has none. One element is placed on each, and two are queued.
@@ -179,4 +181,17 @@ fn an_invalid_recovery_is_refused() {
         assert!(matches!(answer[..], [Answer::Refused(Refusal::Invalid(_))]), "{answer:?}");
     }
     assert!(!world.state.is_recovering());
+}
+
+#[test]
+fn a_rehearsal_recovers_until_it_is_restored_for_real() {
+    let mut world = running();
+    world.apply(recover(&world.state, REHEARSED, 1), (1, 1));
+    world.state = restored(&world.state, 100);
+    let refused = world.apply(end_recovery(&world.state, false), (1, 1));
+    assert_eq!(refused, [Answer::Refused(Refusal::NotRecovering { given: 2 })]);
+    assert!(world.state.is_rehearsal() && world.state.is_recovering());
+
+    world.apply(recover(&world.state, 0, 1), (1, 1));
+    assert_eq!(world.apply(end_recovery(&world.state, false), (1, 1)), [Answer::Recovered]);
 }

@@ -228,6 +228,9 @@ pub(crate) fn set_condition(state: &State, node: u8, is_degraded: bool) -> Kind 
     })
 }
 
+/// The `last_run` that makes a recovery a rehearsal.
+pub(crate) const REHEARSED: u8 = 39;
+
 /// Recovers into a higher incarnation, or into the current one if `above` is 0.
 pub(crate) fn recover(state: &State, last_run: u8, above: u8) -> Kind {
     let current = state.cluster().map_or(0, |cluster| u32::from(cluster.incarnation));
@@ -236,6 +239,7 @@ pub(crate) fn recover(state: &State, last_run: u8, above: u8) -> Kind {
         last_run: last_run.into(),
         how: "restore".to_owned(),
         because: None,
+        is_rehearsal: last_run == REHEARSED,
     })
 }
 

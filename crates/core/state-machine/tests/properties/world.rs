@@ -273,6 +273,9 @@ impl World {
 
     /// Runs everything to its end: nothing may get stuck or lost.
     pub(crate) fn finish(&mut self) {
+        if self.state.is_rehearsal() {
+            self.apply(recover(&self.state, 0, 1), (1, 1));
+        }
         for node in 0..2 {
             self.apply(register(node, 200 + node, 3), (1, 1));
         }

@@ -50,6 +50,7 @@ function Body({ cluster, status }) {
   const facts = {
     Survives: status.survives,
     Missing: status.missing.length > 0 && status.missing.map((line) => html`<div>${printable(line)}</div>`),
+    Restore: status.rehearsal && "a rehearsal: no task starts, and no alert is sent",
     Time: status.time_fault && printable(status.time_fault),
     Journal: status.etcd && printable(status.etcd.address),
     Voters: `${status.members.filter(({ vote }) => vote === "voter").length}${status.changing ? ", which are being changed" : ""}`,

@@ -36,6 +36,7 @@ mod python;
 mod read_only;
 mod rejoin;
 mod repair;
+mod restores;
 mod rolling_restart;
 mod schedules;
 mod secured;

@@ -190,15 +190,17 @@ pub(crate) fn moved_nodes_find_each_other_through_the_remaining_one() {
 fn a_worker_whose_new_token_got_no_answer_stops_so_that_it_is_started_again() {
     let harness = Harness::with_lease(Duration::from_secs(600));
     let mut a = harness.start_first("a");
+    // A worker that is not in the snapshot needs a token.
+    assert!(harness.ask(&a, &["cluster", "snapshot", "save", "cluster.snap"]).status.success());
     let mut w = harness.join("w", &a, "worker");
     let token = harness.token(&a, &["--roles", "worker"]);
     [&mut a, &mut w].into_iter().for_each(Node::end);
     let peer = a.ready["peer"].as_str().unwrap().to_owned();
     w.replace_daemon(harness.start(w.name, &["join", &peer, "--token", &token]));
 
-    let mut recover = harness.windlass();
-    recover.args(["cluster", "recover", "--reason", "rack 7", "--yes", "--data-dir"]);
-    assert!(recover.arg(a.dir()).output().unwrap().status.success());
+    let mut restore = harness.windlass();
+    restore.args(["cluster", "snapshot", "restore", "cluster.snap", "--replace", "--data-dir"]);
+    assert!(restore.arg(a.dir()).output().unwrap().status.success());
     a.replace_daemon(harness.start(a.name, &["up", "--peer", &peer]));
     assert!(!w.exits_cleanly());
     assert!(w.log().contains("start it again"), "{}", w.log());

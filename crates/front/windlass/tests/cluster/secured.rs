@@ -180,11 +180,12 @@ pub(crate) fn a_cluster_restored_without_its_authority_rejects_old_nodes() {
 pub(crate) fn a_worker_rejoins_a_restored_cluster_and_stops_old_tasks() {
     let harness = Harness::new();
     let a = harness.start_first("a");
-    let mut w = harness.join("w", &a, "worker");
     let (peer, snapshot) = (a.ready["peer"].as_str().unwrap(), harness.path("cluster.snap"));
     let (snapshot, pid) = (snapshot.to_str().unwrap(), harness.path("pid"));
     let saved = harness.ask(&a, &["cluster", "snapshot", "save", snapshot]);
     assert!(saved.status.success(), "{}", text(&saved.stderr));
+    // A worker that is not in the snapshot needs a token.
+    let mut w = harness.join("w", &a, "worker");
     // The restored cluster will not know these tasks. Both nodes are full, so at least one of the four runs on the
     // worker.
     let script = "test $WINDLASS_NODE_NAME = w && echo $$ > $0; exec sleep 600";

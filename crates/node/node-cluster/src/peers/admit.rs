@@ -72,6 +72,9 @@ impl Joins<'_> {
         new: NewJoinToken,
     ) -> Result<(JoinToken, record::JoinToken, String), Refused> {
         let this_node = self.this_node;
+        if this_node.is_rehearsal {
+            return Err(Refused::conflict("no node can join the rehearsal of a restore"));
+        }
         let authority = this_node.authority.as_ref().ok_or_else(|| {
             Refused::Failed(Hinted::new(
                 "this node does not have the key of the cluster's authority",

@@ -64,7 +64,10 @@ impl MemberWatcher {
                 }
             }
         }
-        if (others || members.join_tokens().next().is_some())
+        let expects_others =
+            members.join_tokens().next().is_some() || members.former_workers().next().is_some();
+        if (others || expects_others)
+            && !self.this_node.is_rehearsal
             && let Err(error) = self.peer_listener.open(None).await
         {
             tracing::warn!(%error, "cannot listen for peers");

@@ -1,4 +1,4 @@
-//! Renews the certificates of workers, also those that have expired or are not valid yet.
+//! Renews the certificates of workers, also those that have expired, are not valid yet, or are from before a restore.
 //!
 //! The new key is committed before the certificate is sent, so that only the latest key of a node can bring it back.
 //! A node that was removed is never readmitted, and one that is connected only if its certificate is from the future.
@@ -10,10 +10,10 @@ use model::{Hinted, NodeId, Refused};
 use peer::returning::ReturningNode;
 use peer::service::Refused as ServiceRefusal;
 use peer::token::AdmissionRequest;
-use peer::{CertificateDer, Identity, PublicKey, Refusal};
+use peer::{CertificateDer, CertificateInfo, Identity, PublicKey, Refusal};
 use proto::record::SetMemberKey;
 use proto::record::command::Kind;
-use proto::record::set_member_key::AfterExpiry;
+use proto::record::set_member_key::{AfterExpiry, FormerWorker};
 use query::View;
 
 use super::admit::{Joins, as_stored};
@@ -26,6 +26,7 @@ const CONNECTED: Hinted = Hinted::constant(
     "a node with this id is connected",
     "if this data directory is a copy, join as a new node: `windlass join` with a new token and an empty data directory",
 );
+const NOT_RESTORED: &str = "the restored cluster does not expect this node: it joined after the snapshot, was removed, or is back already";
 const TOKEN_HINT: &str = "`windlass cluster token --roles worker` on a control node prints a token; `windlass join HOST --token TOKEN` with this data directory then keeps the node and its data";
 
 impl Joins<'_> {
@@ -63,6 +64,9 @@ impl Joins<'_> {
         }
 
         let view = self.state.view().await.map_err(unavailable)?;
+        if identity.incarnation < self.this_node.incarnation() {
+            return self.take_back(&view, old, &returning).await;
+        }
         let member = view.state.members().get(identity.node).ok_or_else(|| forbidden(REMOVED))?;
         let now_s = credentials.clock().now_s();
         let claim = Claim {
@@ -82,6 +86,41 @@ impl Joins<'_> {
             None => member.key_hash.map(|hash| AfterExpiry::OldKeyHash(hash.to_vec())),
         };
         self.commit_key(identity.node, &returning.key, after_expiry).await?;
+        Ok(certificate)
+    }
+
+    /// Certifies a worker from before a restore or a recovery, if that would have trusted it.
+    async fn take_back(
+        &self,
+        view: &View,
+        old: CertificateInfo,
+        returning: &ReturningNode,
+    ) -> Result<CertificateDer<'static>, ServiceRefusal> {
+        let members = view.state.members();
+        let node = old.identity.node;
+        if members.is_empty() {
+            return Err(unavailable("the node has not announced itself yet"));
+        }
+
+        let next_key = returning.key.hash();
+        let is_repeated = members.get(node).is_some_and(|known| known.key_hash == Some(next_key));
+        if !is_repeated {
+            let unknown = || forbidden(Hinted::new(NOT_RESTORED, TOKEN_HINT));
+            let former = members.former_worker(node).ok_or_else(unknown)?;
+            let now_s = self.this_node.credentials.clock().now_s();
+            let claim = Claim {
+                recorded_key: former.key_hash,
+                keys: [returning.old_key.hash(), next_key],
+                expired_s: now_s.saturating_sub(old.until_s),
+            };
+            if let Some(why) = claim.why_token_is_needed_after_restore(self.certificate_grace) {
+                return Err(forbidden(Hinted::new(why, TOKEN_HINT)));
+            }
+        }
+
+        let certificate = self.certify_member(old.identity, &returning.key)?;
+        let former = AfterExpiry::FormerWorker(FormerWorker {});
+        self.commit_key(node, &returning.key, Some(former)).await?;
         Ok(certificate)
     }
 
@@ -127,6 +166,14 @@ struct Claim {
 impl Claim {
     fn has_latest_key(&self) -> bool {
         self.recorded_key.is_some_and(|recorded| self.keys.contains(&recorded))
+    }
+
+    /// A certificate that is still valid counts with any key: it may have been renewed after the snapshot.
+    fn why_token_is_needed_after_restore(&self, grace: Duration) -> Option<String> {
+        if self.expired_s == 0 {
+            return None;
+        }
+        self.why_token_is_needed(grace)
     }
 
     fn why_token_is_needed(&self, grace: Duration) -> Option<String> {
@@ -195,6 +242,18 @@ mod tests {
         assert!(needs_token(Some(1), 1, Duration::ZERO));
         assert!(needs_token(Some(3), 1, GRACE));
         assert!(needs_token(None, 1, GRACE));
+    }
+
+    #[test]
+    fn after_a_restore_an_unknown_key_is_enough_until_its_certificate_expires() {
+        let needs_token = |recorded_key: u8, expired_s| {
+            let recorded_key = Some([recorded_key; 32]);
+            let claim = Claim { recorded_key, keys: [[1; 32], [2; 32]], expired_s };
+            claim.why_token_is_needed_after_restore(GRACE).is_some()
+        };
+        assert!(!needs_token(3, 0));
+        assert!(needs_token(3, 1));
+        assert!(!needs_token(1, 1));
     }
 
     #[test]

@@ -33,6 +33,8 @@ pub struct ClusterStatus {
     pub cluster: ClusterId,
     /// The incarnation, which a restore or a recovery increments.
     pub incarnation: u16,
+    /// It is the rehearsal of a restore.
+    pub is_rehearsal: bool,
     /// The leader; `None` if there is none or it is not known.
     pub leader: Option<NodeId>,
     /// The leader's term.
@@ -224,6 +226,7 @@ impl Cluster<'_> {
         Ok(ClusterStatus {
             cluster: self.this_node.cluster(),
             incarnation: self.this_node.incarnation(),
+            is_rehearsal: view.state.is_rehearsal(),
             leader,
             term,
             hook_failure: if is_confirmed {
@@ -270,7 +273,8 @@ impl Cluster<'_> {
                 behind: known.and_then(|known| known.behind),
                 silent_ms: known.map(|known| known.silent.as_millis() as u64),
                 clock_ahead_ms: clocks.get(&node).copied(),
-                lost: known.is_some_and(|known| known.lost),
+                lost: known.is_some_and(|known| known.lost)
+                    || node == self.leader.node && *self.leader.is_reverted.borrow(),
                 drained: view.state.drain(node).is_some(),
             });
         }

@@ -65,6 +65,9 @@ impl Alerts<'_> {
         is_operator: bool,
         because: Cause,
     ) -> Result<AlertStatus, Refused> {
+        if self.state.applied_view().state.is_rehearsal() {
+            return Err(Refused::conflict("the rehearsal of a restore sends no alerts"));
+        }
         let test = u64::from_le_bytes(random_bytes()?) | 1;
         let command = record::TestAlert {
             test,

@@ -20,7 +20,10 @@ pub(super) fn check(evidence: &Evidence, found: &mut Findings) {
     check_control_disks(evidence, found);
     check_time(evidence, found);
     check_copies(evidence, found);
-    check_names(evidence, found);
+    // The node of a rehearsal may have the name of a live one, which must not be removed.
+    if !evidence.view.state.is_rehearsal() {
+        check_names(evidence, found);
+    }
     check_versions(evidence, found);
 }
 
@@ -41,6 +44,9 @@ fn check_leader(evidence: &Evidence, found: &mut Findings) {
     }
 
     let name = evidence.name(evidence.this_node);
+    if found.has(Kind::DataReverted, &name) {
+        return;
+    }
     let summary = format!("node {name} finds no leader, so it can start and change nothing");
     let finding = Finding::new(Kind::NoLeader, summary);
     let is_heard = |node| evidence.heard.get(node).is_some_and(|heard| heard.is_alive);
@@ -54,7 +60,7 @@ fn check_leader(evidence: &Evidence, found: &mut Findings) {
 
 fn check_recovery(evidence: &Evidence, found: &mut Findings) {
     let state = &evidence.view.state;
-    if !state.is_recovering() {
+    if !state.is_recovering() || state.is_rehearsal() {
         return;
     }
 
@@ -97,8 +103,10 @@ fn check_voters(evidence: &Evidence, found: &mut Findings) {
     } else {
         let names = some_of(gone.iter().map(|node| evidence.name(*node)).collect());
         let summary = format!("voters do not answer: {names}; the cluster survives {survives}");
-        let can_be_started =
-            |node: &NodeId| !evidence.is_cut_off(*node) && !evidence.is_replaced(*node);
+        let is_reverted = |node: &NodeId| found.has(Kind::DataReverted, &evidence.name(*node));
+        let can_be_started = |node: &NodeId| {
+            !evidence.is_cut_off(*node) && !evidence.is_replaced(*node) && !is_reverted(node)
+        };
         let (repair, command) = if gone.iter().any(can_be_started) {
             ("start or reconnect them before you stop another", START)
         } else {

@@ -11,6 +11,7 @@ mod failing;
 mod jobs;
 mod machine;
 mod network;
+mod restores;
 mod schedules;
 mod tokens;
 mod vitals;
@@ -147,9 +148,11 @@ fn examine(evidence: &Evidence) -> Findings {
 fn examine_nodes(evidence: &Evidence) -> Findings {
     let mut found = Findings::default();
     // Without a leader, the state may be old and no worker is connected.
-    if evidence.leader.is_some() {
+    // A rehearsal has no workers and no ticks.
+    if evidence.leader.is_some() && !evidence.view.state.is_rehearsal() {
         workers::check(evidence, &mut found);
     }
+    restores::check(evidence, &mut found);
     cluster::check(evidence, &mut found);
     vitals::check(evidence, &mut found);
     network::check(evidence, &mut found);

@@ -76,6 +76,19 @@ pub enum Error {
         /// The cluster under it.
         there: uuid::Uuid,
     },
+    /// A rehearsal would change a journal in etcd.
+    #[error(
+        "a rehearsal must not change anything in etcd{hint}",
+        hint = Hint("a rehearsal has the built-in journal; leave out `--journal`, also in the settings")
+    )]
+    RehearsalInEtcd,
+    /// A rehearsal would replace the data of a real node.
+    #[error(
+        "the data directory `{}` belongs to a node, which a rehearsal must not replace{hint}",
+        .0.display(),
+        hint = Hint("name an empty directory with `--data-dir`")
+    )]
+    RehearsalOverNode(PathBuf),
     /// The journal is empty.
     #[error(
         "the journal in `{}` names no cluster: nothing was ever acknowledged from it{hint}",

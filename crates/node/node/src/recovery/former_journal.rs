@@ -8,7 +8,7 @@ use std::path::Path;
 use super::error::Error;
 use super::notes::Incarnations;
 use crate::etcd::{self, EtcdSettings};
-use node_base::data_dir::read_identity;
+use node_base::data_dir::{is_rehearsal, read_identity};
 
 /// What a restore has done about the journal in etcd that its cluster had before.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,6 +27,9 @@ pub enum FormerJournal {
 /// Closes the journal in this etcd, if it has an earlier incarnation of the cluster in `dir`. Returns
 /// whether it is closed now. The node of the directory may be running.
 pub async fn close_former_journal(dir: &Path, settings: &EtcdSettings) -> Result<bool, Error> {
+    if is_rehearsal(dir) {
+        return Err(Error::RehearsalInEtcd);
+    }
     let identity = read_identity(dir)?.ok_or_else(|| Error::NoJournal(dir.to_owned()))?;
     let cluster = identity.cluster_id.as_u128();
     let incarnation = Incarnations::read(dir)?.highest;

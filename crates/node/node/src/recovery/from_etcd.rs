@@ -99,6 +99,7 @@ async fn from_rescue(dir: &Path, etcd: EtcdSettings, by: &RequestedBy) -> Result
         etcd: Some(etcd),
         replace: true,
         incarnation: None,
+        is_rehearsal: false,
         by: by.clone(),
     };
     let Restored {

@@ -42,6 +42,10 @@ pub(crate) async fn rejoin(dir: &Path, incarnation: u16) -> Result<(), StartErro
     if known.served == 0 || known.served >= incarnation {
         return Ok(());
     }
+    tracing::warn!(
+        incarnation,
+        "the cluster was restored or recovered, so this node ends its old tasks and sets their output aside"
+    );
     executor::stop_former_supervisor(dir).await?;
     set_aside(dir, incarnation, &["output"]).map(drop).map_err(|error| match error {
         Error::DataDir(error) => error,

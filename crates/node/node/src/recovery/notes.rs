@@ -97,6 +97,18 @@ pub(crate) fn check_finished(dir: &Path) -> Result<(), StartError> {
     }
 }
 
+/// Marks the directory as that of a rehearsal, or as that of a real node.
+pub(super) fn note_rehearsal(dir: &Path, is_rehearsal: bool) -> Result<(), Error> {
+    let path = dir.join(node_base::data_dir::REHEARSAL);
+    if is_rehearsal {
+        return durable::write(&path, b"").map_err(failed("write", &path));
+    }
+    if path.exists() {
+        fs::remove_file(&path).map_err(failed("remove", &path))?;
+    }
+    sync(dir)
+}
+
 pub(super) fn sync(dir: &Path) -> Result<(), Error> {
     durable::sync_directory(dir).map_err(failed("sync", dir))
 }

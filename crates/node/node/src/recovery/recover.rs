@@ -146,7 +146,7 @@ async fn start_incarnation(
     Pending::Recover { incarnation: Some(next), others: Some(had_others) }.write(dir)?;
     before("commit it")?;
     if former < next {
-        commit_recovery(journal, "recover", next, by).await?;
+        commit_recovery(journal, dir, "recover", next, by).await?;
     }
     Ok((id, next))
 }

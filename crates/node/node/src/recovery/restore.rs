@@ -21,11 +21,11 @@ use state_machine::State;
 use super::error::{Error, failed};
 use super::former_journal::{self, FormerJournal};
 use super::import::import;
-use super::notes::{Incarnations, Pending, check_finished, sync};
+use super::notes::{Incarnations, Pending, check_finished, note_rehearsal, sync};
 use super::single_voter::SingleVoterJournal;
 use super::steps::{RequestedBy, StepHook, commit_recovery, set_aside, skips_wait, wait_ms};
 use crate::etcd::{self, EtcdSettings};
-use node_base::data_dir::{DataDir, Identity};
+use node_base::data_dir::{self, DataDir, Identity};
 use node_cluster::snapshot;
 use node_cluster::snapshot::{SnapshotContents, SnapshotSummary};
 use node_worker::executor;
@@ -52,6 +52,8 @@ pub struct Restore {
     /// The incarnation to use, if the next one after those in the directory and the snapshot is not
     /// high enough.
     pub incarnation: Option<u16>,
+    /// Only try the snapshot out: the node will start nothing, and contact nobody.
+    pub is_rehearsal: bool,
     /// Who requested the restore.
     pub by: RequestedBy,
 }
@@ -79,6 +81,10 @@ pub struct Restored {
     pub former_journal: Option<FormerJournal>,
     /// There is a key for the secrets of jobs. It may belong to another cluster.
     pub has_secrets_key: bool,
+    /// The names of the workers that can come back without a join token, if this node has their authority.
+    pub former_workers: Vec<String>,
+    /// There is a certificate authority. It may be another one than that of the snapshot's nodes.
+    pub has_authority: bool,
 }
 
 /// Restores a snapshot into a data directory, for a node that continues alone. No node may hold the
@@ -88,7 +94,10 @@ pub async fn restore(restore: Restore) -> Result<Restored, Error> {
 }
 
 pub(super) async fn restore_in(restore: Restore, before: StepHook<'_>) -> Result<Restored, Error> {
-    let Restore { file, data_dir, etcd, replace, incarnation, by } = restore;
+    let Restore { file, data_dir, etcd, replace, incarnation, is_rehearsal, by } = restore;
+    if is_rehearsal {
+        check_rehearsal(&data_dir, etcd.as_ref())?;
+    }
     // This comes first, so that a damaged snapshot changes nothing.
     let source = file.clone();
     let checked = blocking(move || Ok(snapshot::check(open(&source)?)?)).await?;
@@ -121,6 +130,7 @@ pub(super) async fn restore_in(restore: Restore, before: StepHook<'_>) -> Result
         Incarnations::begin(&dir, checked.head.incarnation.max(in_etcd), incarnation)?;
     before("note it")?;
     Pending::Restore.write(&dir)?;
+    note_rehearsal(&dir, is_rehearsal)?;
     before("end the supervisor")?;
     executor::stop_former_supervisor(&dir).await?;
 
@@ -143,8 +153,11 @@ pub(super) async fn restore_in(restore: Restore, before: StepHook<'_>) -> Result
     };
     let wait_ms = wait_ms(&state);
     let skips_wait = skips_wait(&state);
+    let former_workers = state.workers_that_may_return().map(|(_, member)| member.name.clone());
+    let former_workers = former_workers.collect();
     let (last_run, aside) = install(new, state, facts, before).await?;
-    let of_snapshot = snapshot.head.journal.clone();
+    // The journal of a rehearsed cluster has to stay open.
+    let of_snapshot = if is_rehearsal { None } else { snapshot.head.journal.clone() };
     Ok(Restored {
         former_journal: former_journal::after_restore(&dir, own, of_snapshot, now).await,
         cluster: identity.cluster(),
@@ -155,8 +168,23 @@ pub(super) async fn restore_in(restore: Restore, before: StepHook<'_>) -> Result
         skips_wait,
         aside,
         has_secrets_key: dir.join("secrets.key").exists(),
+        former_workers,
+        has_authority: peer::files::has_authority(&dir),
         snapshot,
     })
+}
+
+/// A rehearsal must replace neither the data of a real node nor a journal in etcd.
+fn check_rehearsal(dir: &Path, etcd: Option<&EtcdSettings>) -> Result<(), Error> {
+    if etcd.is_some() {
+        return Err(Error::RehearsalInEtcd);
+    }
+    let is_in_use = ["journal", etcd::DIR].iter().any(|name| dir.join(name).exists())
+        || data_dir::read_identity(dir)?.is_some_and(|identity| identity.joined);
+    if is_in_use && !data_dir::is_rehearsal(dir) {
+        return Err(Error::RehearsalOverNode(dir.to_owned()));
+    }
+    Ok(())
 }
 
 /// The incarnation of the journal that is about to be replaced; 0 if there is none.
@@ -276,7 +304,7 @@ async fn make_journal(new: NewJournal<'_>, state: State) -> Result<(u64, u64), E
         SingleVoterJournal::open(config).await?
     };
 
-    let committed = commit_recovery(&mut journal, how, incarnation, by).await;
+    let committed = commit_recovery(&mut journal, dir, how, incarnation, by).await;
     let last_run = journal.state.last_run().0;
     journal.close().await;
     committed.map(|()| (last_run, upto))

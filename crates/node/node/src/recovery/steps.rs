@@ -26,6 +26,7 @@ pub(super) type StepHook<'a> = &'a (dyn Fn(&'static str) -> Result<(), Error> + 
 /// Commits the start of the new incarnation.
 pub(super) async fn commit_recovery(
     journal: &mut SingleVoterJournal,
+    dir: &Path,
     how: &str,
     incarnation: u16,
     by: &RequestedBy,
@@ -36,6 +37,7 @@ pub(super) async fn commit_recovery(
         last_run: last_run_possible(journal.state.last_run().0, incarnation),
         how: how.to_owned(),
         because: Some(because),
+        is_rehearsal: node_base::data_dir::is_rehearsal(dir),
     };
     let skips_wait = skips_wait(&journal.state);
     commit(journal, Kind::Recover(recover)).await?;

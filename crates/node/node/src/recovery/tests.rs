@@ -103,6 +103,7 @@ impl Fixture {
             data_dir: dir.to_owned(),
             replace: false,
             incarnation: None,
+            is_rehearsal: false,
             by: RequestedBy::default(),
         }
     }
@@ -166,6 +167,30 @@ async fn replacing_a_journal_needs_a_flag_and_a_new_incarnation() {
     assert!(matches!(restore(asked(u16::MAX)).await, Ok(Restored { incarnation: u16::MAX, .. })));
     let again = Restore { replace: true, ..fixture.restore(dir) };
     assert!(matches!(restore(again).await, Err(Error::UsedUp)));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_rehearsal_replaces_no_node_and_ends_only_with_a_real_restore() {
+    let fixture = Fixture::new().await;
+    let rehearse = |dir| Restore { is_rehearsal: true, replace: true, ..fixture.restore(dir) };
+    let refused = restore(rehearse(fixture.dir.path())).await;
+    assert!(matches!(refused, Err(Error::RehearsalOverNode(_))), "{refused:?}");
+
+    let spare = tempfile::tempdir().unwrap();
+    let dir = spare.path();
+    let etcd = crate::etcd::EtcdSettings::default();
+    let refused = restore(Restore { etcd: Some(etcd.clone()), ..rehearse(dir) }).await;
+    assert!(matches!(refused, Err(Error::RehearsalInEtcd)), "{refused:?}");
+
+    restore(rehearse(dir)).await.unwrap();
+    restore(rehearse(dir)).await.unwrap();
+    super::recover(dir, None, &RequestedBy::default()).await.unwrap();
+    assert!(state(dir).await.is_rehearsal());
+    let refused = super::close_former_journal(dir, &etcd).await;
+    assert!(matches!(refused, Err(Error::RehearsalInEtcd)), "{refused:?}");
+
+    restore(Restore { is_rehearsal: false, ..rehearse(dir) }).await.unwrap();
+    assert!(!state(dir).await.is_rehearsal());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -45,6 +45,7 @@ use node_cluster::peers::announce::Announcement;
 use node_cluster::peers::member_watcher::MemberWatcher;
 use node_cluster::peers::voters::VoterManager;
 use node_cluster::renewal::renewer;
+use node_cluster::reverted;
 use node_cluster::session::ControlEndpoints;
 use node_cluster::vitals::{self, Destination};
 use node_services::Handle;
@@ -147,16 +148,22 @@ pub(super) async fn start(
     spawn_files_upkeep(&parts);
     spawn_retention(&parts);
     spawn_repair(&parts, publish);
-    spawn_until_stopped(&parts, "pools", crate::pools::run(parts.clone()));
     spawn_cluster(&config, data_dir, &parts, announcement());
     spawn_leader_hook(&config, &parts, &api);
     spawn_rescue(&parts, &handle, data_dir);
-    spawn_access(&parts, handle.clone());
-    let alerts = spawn_alerts_and_watches(&config, &parts, &handle, &api);
+    let alerts = Alerts::new(&parts, handle.clone(), config.url(&api.best.borrow()));
+    if !this_node.is_rehearsal {
+        spawn_until_stopped(&parts, "pools", crate::pools::run(parts.clone()));
+        // A rehearsal would use up the refresh tokens of the live cluster.
+        spawn_access(&parts, handle.clone());
+        spawn_alerts_and_watches(&config, &parts, &handle, alerts.clone());
+    }
     let forwarder = worker_part.as_ref().and_then(|part| part.forwarder.clone());
     let (last_contact_ms, supervisor_pid) = match worker_part {
         Some(WorkerPart { last_contact_ms, supervisor_pid, registered, .. }) => {
-            wait_registered(registered, parts.stopped.subscribe()).await?;
+            if !*parts.leader.is_reverted.borrow() {
+                wait_registered(registered, parts.stopped.subscribe()).await?;
+            }
             (last_contact_ms, supervisor_pid)
         }
         None => (Arc::default(), watch::channel(0).1),
@@ -170,10 +177,9 @@ fn spawn_alerts_and_watches(
     config: &Config,
     parts: &Arc<Parts>,
     handle: &Handle,
-    api: &ApiAddress,
-) -> Arc<Alerts> {
-    let alerts = Alerts::new(parts, handle.clone(), config.url(&api.best.borrow()));
-    spawn_until_stopped(parts, "alerts", alerts.clone().run(parts.journal.leadership()));
+    alerts: Arc<Alerts>,
+) {
+    spawn_until_stopped(parts, "alerts", alerts.run(parts.journal.leadership()));
     spawn_until_stopped(
         parts,
         "troubles",
@@ -186,7 +192,6 @@ fn spawn_alerts_and_watches(
         "watches",
         Watches::new(parts, handle.clone()).run(parts.journal.leadership()),
     );
-    alerts
 }
 
 fn spawn_access(parts: &Parts, handle: Handle) {
@@ -230,7 +235,12 @@ async fn join_group(
 
     super::gossip::spawn_on_control_node(parts, &data_dir.path);
     spawn_vitals(parts, data_dir);
-    spawn_processors(parts);
+    if !this_node.is_rehearsal {
+        spawn_processors(parts);
+    }
+    if parts.peers.consensus.is_some() {
+        spawn_until_stopped(parts, "reverted watch", reverted::watch(parts.leader.clone()));
+    }
     let leader = parts.leader.clone();
     let views = parts.views.clone();
     background::Essential
@@ -481,8 +491,11 @@ async fn fetch_keys(this_node: &NodeIdentity, data_dir: &Path) -> Result<(), Sta
 pub(super) async fn wait_caught_up(parts: &Parts) -> Result<Arc<View>, StartError> {
     let mut stopped = parts.stopped.subscribe();
     let needs_others = parts.this_node.identity.joined || parts.leader.store.is_some();
+    let mut is_reverted = parts.leader.is_reverted.subscribe();
 
     tokio::select! {
+        // It would never catch up, and has to say why.
+        Ok(_) = is_reverted.wait_for(|is_reverted| *is_reverted) => Ok(parts.views.borrow().clone()),
         view = wait_for_committed_view(parts) => view.inspect(|view| warn_of_recovery(view)),
         stopped = stopped.wait_for(|stopped| stopped.is_some()) => {
             let why = match stopped.as_deref() {
@@ -501,7 +514,7 @@ pub(super) async fn wait_caught_up(parts: &Parts) -> Result<Arc<View>, StartErro
 /// Warns if a restored or recovered cluster waits for longer than a lease.
 fn warn_of_recovery(view: &View) {
     let wait_ms = view.state.outlast().recovery_wait_ms;
-    if wait_ms > 0 {
+    if wait_ms > 0 && !view.state.is_rehearsal() {
         tracing::warn!(
             wait = model::text::duration_ms(wait_ms),
             hint = "if all are off or have joined again, run `windlass cluster confirm-off --old-machines`",

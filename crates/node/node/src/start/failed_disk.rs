@@ -64,7 +64,7 @@ async fn wait_for_disk(
     );
     let _ = parts.leader.disk_fault.set(Hinted::new(degraded.as_str(), hint));
 
-    let must_alert = !is_reported_by_leader(parts);
+    let must_alert = !is_reported_by_leader(parts) && !parts.this_node.is_rehearsal;
     let alert = async |kind: &str, summary: &str| {
         if must_alert {
             control.alerts.send_uncommitted(kind, name, summary).await;

@@ -15,6 +15,7 @@ mod name;
 mod noop_workers;
 mod open_journal;
 mod parts;
+mod rehearsal;
 mod sealing_key;
 mod shutdown;
 pub mod simulated;
@@ -79,6 +80,9 @@ async fn start_parts(mut config: Config) -> Result<Node, StartError> {
     let data_dir = DataDir::open(&config.data_dir)?;
     node_base::twin::check_none(&data_dir.path).await?;
     recovery::check_finished(&data_dir.path)?;
+    if node_base::data_dir::is_rehearsal(&data_dir.path) {
+        rehearsal::isolate(&mut config)?;
+    }
     node_worker::executor::refuse_old_supervisor(&data_dir.path, config.capacity).await?;
 
     // Only a node that needs a new certificate has to wait for the right time.

@@ -83,6 +83,7 @@ pub(super) fn build_parts(
         store,
         dialer: this_node.dialer.clone(),
         disk_fault: Arc::default(),
+        is_reverted: watch::Sender::new(false),
     };
     let (stores, history_thread) = open_stores(config, data_dir, &this_node, &leader, &metrics)?;
 

@@ -1,15 +1,16 @@
-//! Stops a node: on request, or because it was removed from its cluster.
+//! Stops a node: on request, or because it was removed from its cluster, or that was restored.
 
 use std::sync::Arc;
 
 use journal::Group;
-use model::Hinted;
+use model::{Hinted, NodeId};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
 use node_base::error::StartError;
 use node_base::stopping::StopReason;
 use node_base::stopping::stop;
+use node_cluster::after_restore::{self, Outcome};
 use node_cluster::control_input::Input;
 use node_cluster::identity::NodeIdentity;
 
@@ -66,8 +67,7 @@ pub(super) async fn watch_incarnation(
     stop(&stopped, StopReason::Failed(StartError::StaleIncarnation { found }.to_string()));
 }
 
-/// Stops the node once the others report that it was removed from the cluster. A token is only tried at the start,
-/// so a worker also stops if it turns out to need one that got no answer.
+/// Stops the node once the others report that it was removed from the cluster.
 pub(super) fn spawn_removal_watch(
     this_node: &Arc<NodeIdentity>,
     stopped: watch::Sender<Option<StopReason>>,
@@ -75,11 +75,32 @@ pub(super) fn spawn_removal_watch(
     let this_node = this_node.clone();
     background::Lasting.spawn("removal watch", async move {
         let mut ended = stopped.subscribe();
-        let forgotten = this_node.credentials.wait_for_higher_incarnation(this_node.incarnation());
         tokio::select! {
-            _ = forgotten, if this_node.has_untried_token => stop(&stopped, StopReason::Failed(MUST_REJOIN.into())),
-            () = this_node.credentials.removed() => stop(&stopped, StopReason::Failed(REMOVED.into())),
-            _ = ended.wait_for(|why| why.is_some()) => {}
+            () = this_node.credentials.removed() => {}
+            _ = ended.wait_for(|why| why.is_some()) => return,
         }
+        if let Err(error) = this_node.files.note_removal() {
+            tracing::warn!(%error, "the removal cannot be recorded, so a restore could bring this node back");
+        }
+        stop(&stopped, StopReason::Failed(REMOVED.into()));
+    })
+}
+
+/// Restarts a worker once a restored or recovered cluster has taken it back. The start ends its old tasks. A token
+/// is only tried at the start, so the worker stops if it turns out to need one that got no answer.
+pub(super) fn spawn_restore_watch(
+    this_node: &Arc<NodeIdentity>,
+    session: watch::Receiver<Option<NodeId>>,
+    down: watch::Receiver<bool>,
+    stopped: watch::Sender<Option<StopReason>>,
+) -> JoinHandle<()> {
+    let this_node = this_node.clone();
+    background::Essential.spawn("restore watch", async move {
+        let why = match after_restore::come_back(&this_node, session).await {
+            Outcome::Readmitted if *down.borrow() => return,
+            Outcome::Readmitted => StopReason::Restart,
+            Outcome::NeedsToken => StopReason::Failed(MUST_REJOIN.into()),
+        };
+        stop(&stopped, why);
     })
 }

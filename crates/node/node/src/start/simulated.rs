@@ -110,6 +110,7 @@ impl Prepared {
             api_certificate_until_s: Arc::default(),
             condition: Default::default(),
             has_untried_token: false,
+            is_rehearsal: false,
         };
         Ok(Prepared { setup, this_node: Arc::new(this_node) })
     }

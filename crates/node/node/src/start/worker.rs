@@ -18,7 +18,7 @@ use tokio::sync::watch;
 
 use super::contacts::refresh_contacts;
 use super::gossip;
-use super::shutdown::{spawn_removal_watch, spawn_shutdown};
+use super::shutdown::{spawn_removal_watch, spawn_restore_watch, spawn_shutdown};
 use super::worker_part::{self, Links, WorkerPart, wait_registered};
 use crate::config::Config;
 use crate::recovery;
@@ -89,6 +89,8 @@ pub(super) async fn start(
     let (at, session) = watch::channel(None);
     let api_proxy = api_proxy(&this_node, session.clone());
     let removal_watch = spawn_removal_watch(&this_node, stopped_tx.clone());
+    let restore_watch =
+        spawn_restore_watch(&this_node, session.clone(), down_rx.clone(), stopped_tx.clone());
     let storage = &config.storage;
     let files = Files::open(
         &data_dir.path,
@@ -130,6 +132,7 @@ pub(super) async fn start(
     let reporting = vitals::report(this_node.clone(), data_dir.path.clone(), destination);
     let mut tasks = vec![
         removal_watch,
+        restore_watch,
         session_client,
         gossip::spawn(this_node.clone(), &data_dir.path, &peer_listener, session, stopped.clone()),
         background::Lasting

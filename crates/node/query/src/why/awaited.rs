@@ -63,3 +63,12 @@ impl Wait {
         Expected { wait_ms: self.left_ms, wait_text, ..Expected::default() }
     }
 }
+
+/// Why nothing starts or ends in the rehearsal of a restore.
+pub(super) fn rehearsal() -> Reason {
+    Reason::new(
+        ReasonCode::Recovering,
+        "nothing runs because this is the rehearsal of a restore",
+        "to continue the cluster, restore its snapshot without `--rehearse` into an empty directory",
+    )
+}

@@ -61,6 +61,7 @@ pub(super) fn groups(
         let name = context.view.node_name(node);
         let progress = run.tasks[task as usize].progress.get(*ordinal);
         let mut reason = match state {
+            _ if context.view.state.is_rehearsal() => super::awaited::rehearsal(),
             _ if has_succeeded && context.spec(task).reboots() => {
                 waits_for_reboot(context, node, &name)
             }

@@ -404,7 +404,9 @@ impl Context<'_> {
             ));
         }
 
-        if let Some(node) = self.view.state.unpruned_nodes().next() {
+        if self.view.state.is_rehearsal() {
+            reasons.push(super::awaited::rehearsal());
+        } else if let Some(node) = self.view.state.unpruned_nodes().next() {
             let name = &node.name;
             reasons.push(Reason::new(
                 ReasonCode::Recovering,

@@ -209,7 +209,11 @@ impl Link {
     pub(crate) fn note_matched(&self, member: u64, term: u64, index: u64) {
         let mut peer_status = self.peer_status();
         let peer_status = peer_status.entry(member).or_default();
-        peer_status.matched = peer_status.matched.max((term, index));
+        if (term, index) > peer_status.matched {
+            peer_status.matched = (term, index);
+            // A snapshot or another leader has given it what it had lost.
+            peer_status.lost = false;
+        }
     }
 
     /// Whether the member has acknowledged this entry to the leader of `term`.

@@ -58,6 +58,7 @@ impl Service {
         Ok(GetClusterResponse {
             cluster: status.cluster.to_string(),
             incarnation: status.incarnation.into(),
+            rehearsal: status.is_rehearsal,
             leader: status.leader.map(|leader| leader.to_string()).unwrap_or_default(),
             term: status.term,
             on_leader_failure: status.hook_failure.clone(),

@@ -20,7 +20,8 @@ Examples:
 Use this only if more than half of the voters are lost for good. Run it on one
 of the remaining voters while its node is stopped: the one with the highest
 `windlass_applied_index`, or the last leader. Anything that only the others had
-is lost, even if it was acknowledged. All other nodes have to join again.
+is lost, even if it was acknowledged. The other control nodes have to join
+again; workers come back by themselves.
 
 With the journal in etcd, use it after etcd has lost its data or was restored
 from a backup, or with `--journal` and an empty directory if the disks of all

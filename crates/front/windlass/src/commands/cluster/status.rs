@@ -63,8 +63,13 @@ fn head(cluster: &GetClusterResponse) -> String {
     };
     let missing = cluster.missing.iter().map(|line| format!("missing   {}\n", printable(line)));
     let missing: String = missing.collect();
+    let rehearsal = if cluster.rehearsal {
+        "restore   a rehearsal: no task starts, no schedule ticks, and no alert is sent\n"
+    } else {
+        ""
+    };
     format!(
-        "cluster   {}, incarnation {}\nleader    {leader}\nsurvives  {}\n{missing}\n",
+        "cluster   {}, incarnation {}\n{rehearsal}leader    {leader}\nsurvives  {}\n{missing}\n",
         cluster.cluster, cluster.incarnation, cluster.survives
     )
 }

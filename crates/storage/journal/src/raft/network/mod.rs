@@ -177,8 +177,8 @@ impl Connection {
                         member = %self.target,
                         "a member of the group has lost entries that it had acknowledged: its \
                          directory was restored from a copy, or its disk lost synced writes; it \
-                         is not counted any more. Stop it, set its journal aside, and let it \
-                         join again"
+                         is not counted any more. Stop it, move its directory `journal` away, and \
+                         start it again"
                     );
                 }
                 unreachable_for(RaftUnreachable::new(&self.lost()))

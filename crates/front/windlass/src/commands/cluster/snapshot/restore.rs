@@ -19,13 +19,15 @@ const EXAMPLES: &str = "\
 Examples:
   windlass cluster snapshot restore cluster.snap --data-dir ./data
   windlass cluster snapshot restore cluster.snap --replace
+  windlass cluster snapshot restore cluster.snap --rehearse --data-dir ./trial
 
-First stop all nodes of the cluster, including one that uses the directory. The
-cluster continues from the snapshot in a higher incarnation, with one node; all
-others have to join again. Tasks that were running when the snapshot was taken
-start again once no old machine can still run them, which `windlass cluster
-confirm-off` can hasten. Anything submitted later is lost.
-Copy secrets.key into the directory before the first `windlass up`.
+First stop all control nodes, unless you only rehearse. The cluster continues
+from the snapshot in a higher incarnation, with one control node; the others
+have to join again. Workers come back by themselves. Tasks that were running
+when the snapshot was taken start again once no old machine can still run them,
+which `windlass cluster confirm-off` can hasten. Anything submitted later is
+lost. Copy secrets.key and peer/authority.* into the directory before the first
+`windlass up`.
 The cluster gets the built-in journal unless you give `--journal`.";
 
 #[derive(clap::Args, Debug)]
@@ -43,6 +45,12 @@ pub(super) struct Args {
     /// A journal of this cluster at the address of `--journal` is overwritten.
     #[arg(long)]
     replace: bool,
+    /// Only try the snapshot out, while its cluster goes on
+    ///
+    /// A node in this directory answers queries. It starts no tasks, runs no schedules, sends no alerts, and
+    /// neither calls nor admits other nodes.
+    #[arg(long)]
+    rehearse: bool,
     /// Set the incarnation number of the restored cluster
     ///
     /// If you restore a snapshot in several places, each needs an incarnation of its own.
@@ -54,14 +62,28 @@ pub(super) struct Args {
 }
 
 pub(super) async fn execute(args: Args) -> Result<u8, Failure> {
-    let Args { file, data_dir, journal, replace, incarnation, reason } = args;
+    let Args { file, data_dir, journal, replace, rehearse, incarnation, reason } = args;
     let data_dir = dirs::data_dir(data_dir)?;
     let by = RequestedBy { actor: user::actor(), reason };
     let etcd = journal.settings()?;
     let journal = etcd.as_ref().map_or("built in".to_owned(), |etcd| etcd.address.clone());
-    let wanted = Restore { file, data_dir: data_dir.clone(), etcd, replace, incarnation, by };
+    let is_rehearsal = rehearse;
+    let wanted =
+        Restore { file, data_dir: data_dir.clone(), etcd, replace, incarnation, is_rehearsal, by };
     let restored = restore(wanted).await.map_err(|error| Failure::new(chain(&error)))?;
-    out::data(words(&restored, &journal, &data_dir))?;
+    out::data(words(&restored, &journal, &data_dir, is_rehearsal))?;
+    if !is_rehearsal {
+        warn_of_old_cluster(&restored, &data_dir);
+    }
+    warn_of_missing_files(&restored.snapshot);
+    if !restored.has_secrets_key {
+        note_missing_key(&data_dir);
+    }
+    Ok(0)
+}
+
+/// Says what has to be done about the journal, the tasks and the workers of the former incarnation.
+fn warn_of_old_cluster(restored: &Restored, data_dir: &Path) {
     if let Some(FormerJournal::Open { settings, why }) = &restored.former_journal {
         let address = printable(&settings.address);
         let why = printable(why);
@@ -71,7 +93,7 @@ pub(super) async fn execute(args: Args) -> Result<u8, Failure> {
             ),
             format!(
                 "unless that cluster should continue, run `{}`",
-                printable(&close_journal::command(&data_dir, settings))
+                printable(&close_journal::command(data_dir, settings))
             ),
         );
         out::note(note.to_string());
@@ -86,14 +108,15 @@ pub(super) async fn execute(args: Args) -> Result<u8, Failure> {
             "in this snapshot tasks end with their lease; if `cluster outlast --max` was set later, switch off all old machines first, or their long tasks may run twice",
         );
     }
-    warn_of_missing_files(&restored.snapshot);
-    if !restored.has_secrets_key {
-        note_missing_key(&data_dir);
+    if !restored.former_workers.is_empty() && !restored.has_authority {
+        out::note(format!(
+            "there is no peer/authority.key in `{}`: copy the cluster's peer/authority.* there before the first `windlass up`, or each worker has to join again with an empty directory",
+            data_dir.display()
+        ));
     }
-    Ok(0)
 }
 
-fn words(restored: &Restored, journal: &str, dir: &Path) -> String {
+fn words(restored: &Restored, journal: &str, dir: &Path, is_rehearsal: bool) -> String {
     let Restored { cluster, incarnation, last_run, aside, snapshot, .. } = restored;
     let taken = model::instant::rfc3339_ms(snapshot.head.taken_ms);
     let mut text = format!(
@@ -105,6 +128,12 @@ fn words(restored: &Restored, journal: &str, dir: &Path) -> String {
         snapshot.runs,
         last_run + 1,
     );
+    if is_rehearsal {
+        text.push_str("rehearsal    no task will start, and no alert will be sent\n");
+    } else if !restored.former_workers.is_empty() {
+        let names = printable(&restored.former_workers.join(", "));
+        text.push_str(&format!("workers      may come back by themselves: {names}\n"));
+    }
     if let Some(FormerJournal::Closed(address)) = &restored.former_journal {
         text.push_str(&format!("closed       the former journal at {address}\n"));
     }

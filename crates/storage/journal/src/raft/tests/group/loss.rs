@@ -123,6 +123,27 @@ async fn member_restored_from_an_old_copy_is_detected() {
     drop(old);
 }
 
+#[test]
+fn member_counts_again_once_it_has_acknowledged_more() {
+    use crate::raft::transport::{Link, NoTransport};
+
+    let config = Config::default();
+    let me = crate::Member { node: 1, life: 1 };
+    let link = Link::new(
+        me,
+        config.cluster,
+        timing(),
+        std::sync::Arc::new(NoTransport),
+        crate::blocking::Blocking::OnThreads,
+    );
+    link.note_matched(2, 1, 10);
+    link.note_lost(2);
+    link.note_matched(2, 1, 9);
+    assert!(link.status_of(2).lost, "that answer was overtaken");
+    link.note_matched(2, 3, 9);
+    assert!(!link.status_of(2).lost);
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn survivor_can_become_a_group_of_one() {
     let mut group = Group::of(3).await;
