@@ -26,6 +26,13 @@ pub(crate) fn commands(page: &str) -> Vec<String> {
     commands
 }
 
+/// A `text` block of commands, counted from the heading of its section.
+pub(crate) fn block(page: &'static str, heading: &str, number: usize) -> &'static str {
+    let (_, section) = page.split_once(heading).expect("the guide has this section");
+    let block = section.split("```text\n").nth(number + 1).expect("the section has this block");
+    block.split("```").next().unwrap()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

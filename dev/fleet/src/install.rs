@@ -29,9 +29,13 @@ pub(crate) fn cluster(fleet: &Fleet, package: &Path) {
     at_once(fleet.workers(), |machine| join(machine, first, &for_workers));
     // The last step of the guide keeps the first machine from ever beginning a second cluster.
     join(first, &other_controls[0], &for_controls);
+    until_three_vote(first);
+}
 
+/// Waits until the cluster would survive the loss of a machine.
+pub(crate) fn until_three_vote(client: &Machine) {
     polling::within(PATIENCE, || {
-        let status = first.succeed(&["cluster", "status"]);
+        let status = client.try_run("windlass cluster status")?;
         status.contains("the loss of any one machine").then_some(()).ok_or(status)
     });
 }
@@ -46,16 +50,15 @@ pub(crate) fn join_at(machine: &Machine, host: &str) {
     machine.run(&commands_of_guide(1).replace("NAME-OF-THE-FIRST", host));
 }
 
-fn join(machine: &Machine, through: &Machine, token: &str) {
+/// Gives a machine this token, and starts its service.
+pub(crate) fn join(machine: &Machine, through: &Machine, token: &str) {
     machine.run(&format!("umask 077; echo {} > /etc/windlass/join-token", token.trim()));
     join_at(machine, &through.host_name());
 }
 
 /// A block of commands from the section about the package.
 fn commands_of_guide(number: usize) -> &'static str {
-    let (_, section) = guide::CLUSTER.split_once(SECTION).expect("the guide has this section");
-    let block = section.split("```text\n").nth(number + 1).expect("the section has this block");
-    block.split("```").next().unwrap()
+    guide::block(guide::CLUSTER, SECTION, number)
 }
 
 #[cfg(test)]

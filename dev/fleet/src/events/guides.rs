@@ -16,13 +16,19 @@ pub(super) const EVENT: Event = Event {
 };
 
 /// Commands with one of these texts are skipped, each for its reason. All others have to succeed.
-const LEFT_OUT: [(&str, &str); 6] = [
+const LEFT_OUT: [(&str, &str); 12] = [
     ("windlass up", "the package has started the nodes"),
     ("windlass join", "the package has started the nodes"),
     ("laptop.token", "it ends with a remark, and is for two machines"),
     ("mpirun", "the machines have no MPI"),
     ("role=web", "the machines have no labels, and no such service"),
     ("--reboots", "`rolling-reboot` runs it"),
+    ("--file reboot.yaml", "`reboot-if-required` runs it"),
+    ("drain OLD", "`replace-control` runs it"),
+    ("--force OLD", "`replace-control` runs it"),
+    ("windlass down", "`replace-control` and `restore` run it"),
+    ("backup/cluster.snap", "`restore` runs it"),
+    ("--old-machines", "`restore` runs it"),
 ];
 
 /// Starts the task that the guide looks into, on another machine, and prints its run.

@@ -16,7 +16,12 @@ mod new_addresses;
 mod new_host_name;
 mod outages;
 mod reboot;
+mod reboot_if_required;
+mod reinstall;
+mod replace_control;
 mod restart;
+mod restore;
+mod reverted;
 mod rolling_reboot;
 mod sick_disk;
 mod start_ahead;
@@ -53,6 +58,11 @@ pub(crate) const UNDER_ANY_LOAD: &[&Event] = &[
 pub(crate) const WITH_OWN_WORK: &[&Event] = &[
     &guides::EVENT,
     &deleted_user::EVENT,
+    &reboot_if_required::EVENT,
+    &reinstall::EVENT,
+    &reverted::EVENT,
+    &replace_control::EVENT,
+    &restore::EVENT,
     &outages::SWITCH,
     &outages::HEAD_REBOOT,
     &outages::HEAD_OFF,

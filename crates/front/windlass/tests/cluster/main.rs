@@ -34,6 +34,7 @@ mod pools;
 mod processors;
 mod python;
 mod read_only;
+mod reboot_if_required;
 mod rejoin;
 mod repair;
 mod restores;
