@@ -18,6 +18,8 @@ pub struct Import {
 /// A job that was made from the file of another scheduler.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
 pub struct ImportedJob {
+    /// The file that it was made from.
+    pub file: String,
     /// The line that it was made from.
     pub line: u32,
     /// The version under which it is registered; `null` in a dry run.

@@ -1,14 +1,16 @@
 //! `windlass job`: registered jobs and their versions.
 
+use std::collections::BTreeSet;
+
 use clap_complete::ArgValueCandidates;
-use client::{Client, Target};
+use client::{Client, Target, is_disconnected};
 use model::{JobDefinition, JobId};
 use proto::api::{
     GetJobRequest, GetJobResponse, JobSummary, JobVersion, ListJobsRequest, RemoveJobRequest,
 };
 
 use crate::complete;
-use crate::failure::Failure;
+use crate::failure::{Failure, exit};
 use crate::show::table::{Align, Table, printable};
 use crate::show::{diff, out, time, undelivered};
 use crate::user;
@@ -19,7 +21,7 @@ Examples:
   windlass job show nightly > nightly.yaml
   windlass job versions nightly --diff
   windlass job show nightly@2 | windlass apply - --reason 'back to 2'
-  windlass job rm nightly
+  windlass job rm nightly weekly
 
 `windlass apply FILE` registers a job, and `windlass run NAME` starts it.";
 
@@ -43,7 +45,7 @@ enum Command {
     Show(ShowArgs),
     /// List the versions of a job, with their authors
     Versions(VersionsArgs),
-    /// Remove a job and its schedules; its runs continue
+    /// Remove jobs and their schedules; their runs continue
     Rm(RemoveArgs),
     /// Print the JSON Schema of job files, for editors
     Schema,
@@ -81,9 +83,9 @@ struct VersionsArgs {
 
 #[derive(clap::Args, Debug)]
 struct RemoveArgs {
-    /// Name of the job
-    #[arg(value_name = "NAME", add = ArgValueCandidates::new(complete::jobs))]
-    job: JobId,
+    /// Names of the jobs
+    #[arg(value_name = "NAME", required = true, add = ArgValueCandidates::new(complete::jobs))]
+    jobs: Vec<JobId>,
     /// Record a reason in the audit log
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     reason: String,
@@ -98,7 +100,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         Command::Ls(args) => list(&client.await?, args.json).await,
         Command::Show(args) => show(&client.await?, args).await,
         Command::Versions(args) => versions(&client.await?, args).await,
-        Command::Rm(args) => remove(&client.await?, args).await,
+        Command::Rm(args) => return remove(&client.await?, args).await,
         Command::Schema => out::json(&jobfile::schema()),
     }
     .map(|()| 0)
@@ -238,15 +240,41 @@ async fn versions(client: &Client, args: VersionsArgs) -> Result<(), Failure> {
     Ok(())
 }
 
-async fn remove(client: &Client, args: RemoveArgs) -> Result<(), Failure> {
-    let request =
-        RemoveJobRequest { job: args.job.to_string(), reason: args.reason, actor: user::actor() };
-    let answer = client.jobs().remove_job(request).await;
-    let answer =
-        answer.map_err(|status| client.failure(&format!("remove `{}`", args.job), &status))?;
-    if args.json {
-        out::json(&json::RegisteredJob::from(&answer.into_inner().job.unwrap_or_default()))
-    } else {
-        out::line(format!("{}: removed", args.job))
+/// Removes all jobs that can be removed, and returns the exit code.
+async fn remove(client: &Client, args: RemoveArgs) -> Result<u8, Failure> {
+    let mut seen = BTreeSet::new();
+    let mut left: Vec<&JobId> = args.jobs.iter().filter(|job| seen.insert(*job)).collect();
+
+    // A job stays while another one needs it, and that one may come later in the list.
+    loop {
+        let mut refused = Vec::new();
+        for &job in &left {
+            let reason = args.reason.clone();
+            let request = RemoveJobRequest { job: job.to_string(), reason, actor: user::actor() };
+            match client.jobs().remove_job(request).await {
+                Ok(answer) if args.json => out::json(&json::RegisteredJob::from(
+                    &answer.into_inner().job.unwrap_or_default(),
+                ))?,
+                Ok(_) => out::line(format!("{job}: removed"))?,
+                Err(status) => {
+                    let failure = client.failure(&format!("remove `{job}`"), &status);
+                    if is_disconnected(&status) {
+                        return Err(failure);
+                    }
+                    refused.push((job, failure));
+                }
+            }
+        }
+
+        if refused.is_empty() {
+            return Ok(0);
+        }
+        if refused.len() == left.len() {
+            for (_, failure) in &refused {
+                out::failure(failure);
+            }
+            return Ok(exit::FAILED);
+        }
+        left = refused.into_iter().map(|(job, _)| job).collect();
     }
 }

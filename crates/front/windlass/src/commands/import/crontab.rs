@@ -11,6 +11,13 @@ use crate::job_file::read_text;
 
 /// Where Debian, Red Hat and SUSE keep the crontabs of users, below `/var` or a copy of it.
 const SPOOLS: [&str; 3] = ["spool/cron/crontabs", "spool/cron", "spool/cron/tabs"];
+/// Where packages keep their crontabs.
+pub(super) const SYSTEM_DIR: &str = "/etc/cron.d";
+
+/// Whether cron keeps the crontabs of users in this directory.
+pub(super) fn is_spool(directory: &Path) -> bool {
+    SPOOLS.iter().any(|spool| directory.ends_with(spool))
+}
 
 /// A crontab as it was read.
 pub(super) struct Crontab {
@@ -40,15 +47,14 @@ impl Crontab {
     pub(super) fn is_of_system(&self) -> bool {
         let path = self.file.as_ref().and_then(|path| std::path::absolute(path).ok());
         path.is_some_and(|path| {
-            path == Path::new("/etc/crontab") || path.parent() == Some(Path::new("/etc/cron.d"))
+            path == Path::new("/etc/crontab") || path.parent() == Some(Path::new(SYSTEM_DIR))
         })
     }
 
     /// The user whose crontab it is, if it lies where cron keeps those of users.
     pub(super) fn spool_user(&self) -> Option<String> {
         let path = fs::canonicalize(self.file.as_ref()?).ok()?;
-        let directory = path.parent()?;
-        if !SPOOLS.iter().any(|spool| directory.ends_with(spool)) {
+        if !is_spool(path.parent()?) {
             return None;
         }
         Some(path.file_name()?.to_string_lossy().into_owned())

@@ -1,6 +1,7 @@
 //! `windlass import`: registers what other schedulers have been running.
 
 mod crontab;
+mod directory;
 mod disk;
 mod machine;
 mod register;
@@ -10,9 +11,10 @@ use std::path::{Path, PathBuf};
 
 use calendar::Zone;
 use clap_complete::ArgValueCandidates;
+use client::failure::exit;
 use client::{Client, Target};
-use import::{Choices, Context, Cron, Flag, Import, UnitFile};
-use proto::api::ListSecretsRequest;
+use import::{Choices, Context, Cron, Flag, Import, UnitFile, Verdict};
+use proto::api::{AppliedJob, ListSecretsRequest};
 use tonic::Code;
 use users::{Key, User};
 
@@ -20,6 +22,7 @@ use crate::failure::Failure;
 use crate::job_file::read_text;
 use crate::{complete, zone};
 use crontab::Crontab;
+use directory::{Directory, Listed};
 use disk::Disk;
 use machine::LocalNode;
 use report::Report;
@@ -28,7 +31,7 @@ const EXAMPLES: &str = "\
 Examples:
   windlass import crontab --dry-run
   windlass import crontab --take-over
-  windlass import crontab /etc/cron.d/backup --system --take-over
+  windlass import crontab /etc/cron.d --take-over
   windlass import systemd /etc/systemd/system/backup.timer
   windlass import nomad report.nomad.hcl
   windlass import kubernetes backup.yaml --volume photos=/srv/photos
@@ -46,7 +49,7 @@ pub(crate) struct Args {
 
 #[derive(clap::Subcommand, Debug)]
 enum Command {
-    /// Register the lines of a crontab
+    /// Register the lines of a crontab, or of a directory of them
     Crontab(CrontabArgs),
     /// Register a systemd timer with its service
     Systemd(SystemdArgs),
@@ -60,6 +63,8 @@ enum Command {
 #[command(after_long_help = EXAMPLES)]
 struct CrontabArgs {
     /// The crontab (`-`: stdin; default: your own, as `crontab -l` prints it)
+    ///
+    /// Of a directory, such as /etc/cron.d or cron's spool, all files are imported that cron reads.
     file: Option<PathBuf>,
     /// Read a user after the time, as in /etc/crontab and /etc/cron.d
     ///
@@ -136,7 +141,7 @@ struct ChoiceArgs {
     ignore: Vec<String>,
 }
 
-#[derive(clap::Args, Debug)]
+#[derive(clap::Args, Clone, Debug)]
 struct CommonArgs {
     /// Only show what would be registered; this needs no node
     #[arg(long)]
@@ -229,51 +234,126 @@ fn or_template(unit: PathBuf) -> PathBuf {
     }
 }
 
-async fn import_crontab(args: CrontabArgs, target: &Target) -> Result<u8, Failure> {
-    let CrontabArgs { file, system, cron, take_over, mut common } = args;
-    if take_over && file.as_deref() == Some(Path::new("-")) {
+async fn import_crontab(mut args: CrontabArgs, target: &Target) -> Result<u8, Failure> {
+    let is_stdin = args.file.as_deref() == Some(Path::new("-"));
+    if args.take_over && is_stdin {
         return Err(Failure::usage("lines from stdin cannot be commented out")
             .hint("leave out `-` to take over your own crontab, or name its file"));
     }
 
-    let crontab = Crontab::read(file)?;
-    common.run_as = common.run_as.take().or_else(|| crontab.spool_user());
-    let has_cronie =
-        || ["/usr/bin/cronnext", "/usr/sbin/crond"].iter().any(|path| Path::new(path).exists());
-    let is_cronie = cron.map_or_else(has_cronie, |name| name == "cronie");
-    let cron = if is_cronie { Cron::Cronie } else { Cron::Debian };
-    let is_system = system || crontab.is_of_system();
-    let mut mail_domains = None;
-    if !common.dry_run && crontab.text.contains("MAILTO") {
-        mail_domains = Some(register::mail_domains(&Client::connect(target).await?).await?);
+    let (report, applied) = match args.file.take() {
+        Some(path) if !is_stdin && path.is_dir() => {
+            import_directory(&path, &mut args, target).await?
+        }
+        file => args.import(file, target).await?,
+    };
+    let advice = if applied.is_empty() {
+        "nothing is registered"
+    } else if args.take_over {
+        "the imported lines are commented out; cron still runs any others"
+    } else {
+        "cron runs these lines as well until you remove them; `--take-over` comments them out"
+    };
+    report.print(&applied, args.common.json, advice)
+}
+
+/// Imports each file by itself, so that a faulty one does not keep the others out.
+async fn import_directory(
+    path: &Path,
+    args: &mut CrontabArgs,
+    target: &Target,
+) -> Result<(Report, Vec<AppliedJob>), Failure> {
+    let directory = Directory::new(path)?;
+    args.system |= directory.is_of_system();
+    if !args.system && !directory.is_spool() && args.common.run_as.is_none() {
+        let message = format!("`{}` is neither `cron.d` nor cron's spool", path.display());
+        return Err(Failure::usage(message).hint(
+            "if it holds crontabs, give `--system` if their lines have a user, or else `--run-as USER`; the scripts in `cron.daily` and its like are started by /etc/crontab",
+        ));
     }
 
-    let context = Context { mail_domains, ..common.context(Choices::default())? };
-    let read = |context: &Context<'_>| import::crontab(&crontab.text, is_system, cron, context);
-    let report = common.read_for_node(context, target, vec![crontab.name.clone()], read).await?;
-    if !take_over || report.import.jobs.is_empty() {
-        let advice =
-            "cron runs these lines as well until you remove them; `--take-over` comments them out";
-        return common.finish(report, target, advice).await;
+    let mut report = Report::default();
+    let mut applied = Vec::new();
+    for Listed { path, ignored } in directory.list(args.cron())? {
+        let name = path.display().to_string();
+        if let Some(why) = ignored {
+            report.append(Report::of_left_out(
+                name,
+                Verdict::Warning,
+                format!("is skipped: {why}"),
+            ));
+            continue;
+        }
+        match args.import(Some(path), target).await {
+            Ok((of_file, jobs)) => {
+                report.append(of_file);
+                applied.extend(jobs);
+            }
+            Err(failure) if failure.exit == exit::UNREACHABLE && applied.is_empty() => {
+                return Err(failure);
+            }
+            Err(failure) => {
+                let text = failure.text().replace('\n', "; ");
+                report.append(Report::of_left_out(name, Verdict::Refused, text));
+            }
+        }
+    }
+    Ok((report, applied))
+}
+
+impl CrontabArgs {
+    fn cron(&self) -> Cron {
+        let has_cronie =
+            || ["/usr/bin/cronnext", "/usr/sbin/crond"].iter().any(|path| Path::new(path).exists());
+        let is_cronie = self.cron.as_ref().map_or_else(has_cronie, |name| name == "cronie");
+        if is_cronie { Cron::Cronie } else { Cron::Debian }
     }
 
-    take_over_lines(&crontab, report, target, common.json).await
+    /// Imports one crontab, by default the user's own. Returns the jobs that it has registered too.
+    async fn import(
+        &self,
+        file: Option<PathBuf>,
+        target: &Target,
+    ) -> Result<(Report, Vec<AppliedJob>), Failure> {
+        let crontab = Crontab::read(file)?;
+        let run_as = self.common.run_as.clone().or_else(|| crontab.spool_user());
+        let common = CommonArgs { run_as, ..self.common.clone() };
+        let is_system = self.system || crontab.is_of_system();
+        let mut mail_domains = None;
+        if !common.dry_run && crontab.text.contains("MAILTO") {
+            mail_domains = Some(register::mail_domains(&Client::connect(target).await?).await?);
+        }
+
+        let context = Context { mail_domains, ..common.context(Choices::default())? };
+        let read =
+            |context: &Context<'_>| import::crontab(&crontab.text, is_system, self.cron(), context);
+        let mut report =
+            common.read_for_node(context, target, vec![crontab.name.clone()], read).await?;
+
+        let applied = if common.dry_run || report.import.jobs.is_empty() {
+            Vec::new()
+        } else if self.take_over {
+            take_over_lines(&crontab, &mut report, target).await?
+        } else {
+            register::all(&mut Client::connect(target).await?, &mut report).await?
+        };
+        Ok((report, applied))
+    }
 }
 
 /// Registers the imported jobs, and comments their lines out in the crontab.
 async fn take_over_lines(
     crontab: &Crontab,
-    mut report: Report,
+    report: &mut Report,
     target: &Target,
-    json: bool,
-) -> Result<u8, Failure> {
+) -> Result<Vec<AppliedJob>, Failure> {
     let mut client = Client::connect(target).await?;
-    let registration = register::prepare(&mut client, &mut report).await?;
-    register::check_node(&client, &report).await?;
+    let registration = register::prepare(&mut client, report).await?;
+    register::check_node(&client, report).await?;
 
     // The lines are commented out first, so that cron and Windlass never both run a job.
     crontab.replace(&import::comment_out(&crontab.text, &report.import.jobs))?;
-    let applied = registration.send(&client).await.map_err(|status| {
+    registration.send(&client).await.map_err(|status| {
         let failure = report.failure(&client, &registration, &status);
         let may_be_done = matches!(status.code(), Code::Unavailable | Code::Unknown | Code::Cancelled | Code::Internal);
         if may_be_done || crontab.restore().is_err() {
@@ -281,9 +361,7 @@ async fn take_over_lines(
         } else {
             failure
         }
-    })?;
-
-    report.print(&applied, json, "the imported lines are commented out; cron still runs any others")
+    })
 }
 
 impl CommonArgs {

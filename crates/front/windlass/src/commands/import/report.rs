@@ -11,9 +11,12 @@ use crate::show::out;
 use crate::show::table::printable;
 
 /// An import, and the names of its files.
+#[derive(Default)]
 pub(super) struct Report {
     pub(super) import: Import,
     files: Vec<String>,
+    /// For each job, the position of its file.
+    job_files: Vec<usize>,
 }
 
 fn verdict(note: &Note) -> &'static str {
@@ -27,7 +30,23 @@ fn verdict(note: &Note) -> &'static str {
 impl Report {
     pub(super) fn new(import: Import, mut files: Vec<String>) -> Report {
         files.extend(import.more_files.iter().cloned());
-        Report { import, files }
+        Report { job_files: vec![0; import.jobs.len()], import, files }
+    }
+
+    /// The report on a file of which nothing was imported.
+    pub(super) fn of_left_out(file: String, verdict: Verdict, text: String) -> Report {
+        let note = Note { file: 0, line: 0, subject: "file".into(), verdict, text, flag: None };
+        Report::new(Import { notes: vec![note], ..Import::default() }, vec![file])
+    }
+
+    /// Adds the report on further files.
+    pub(super) fn append(&mut self, other: Report) {
+        let offset = self.files.len();
+        let moved = |note: Note| Note { file: note.file + offset, ..note };
+        self.import.notes.extend(other.import.notes.into_iter().map(moved));
+        self.import.jobs.extend(other.import.jobs);
+        self.job_files.extend(other.job_files.iter().map(|file| file + offset));
+        self.files.extend(other.files);
     }
 
     /// The error for jobs that the node has refused, each with its line.
@@ -97,6 +116,7 @@ impl Report {
             Entry::Directory => None,
         };
         let job = |(at, job): (usize, &import::ImportedJob)| json::ImportedJob {
+            file: self.files[self.job_files[at]].clone(),
             line: job.line,
             version: applied.get(at).map(|applied| applied.version),
             definition: jobfile::to_value(&job.definition),

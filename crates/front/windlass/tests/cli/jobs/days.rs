@@ -265,6 +265,7 @@ fn apply_checks_what_a_job_waits_for() {
     refused(line(&node, "job rm load"), "`report` waits for it");
     write(&node, "load.yaml", "name: load\ntasks: [{script: 'true'}]");
     assert!(line(&node, "apply load.yaml").to_string().contains("`report` waits for the schedule"));
+    assert_eq!(done(line(&node, "job rm load report")), "report: removed\nload: removed\n");
 }
 
 #[test]

@@ -180,3 +180,34 @@ fn cron_keeps_the_lines_that_would_run_as_another_user() {
         done(node.windlass(&["import", "crontab", "spool/cron/crontabs/nobody", "--dry-run"]));
     assert!(said.contains("runs as `nobody`"), "{said}");
 }
+
+#[test]
+fn a_directory_is_read_as_cron_reads_it_and_its_jobs_are_removed_together() {
+    let node = Home::new().up();
+    let user = users::User::own().name;
+    for directory in ["cron.d/below", "spool/cron/crontabs"] {
+        std::fs::create_dir_all(node.home().path().join(directory)).unwrap();
+    }
+    for name in ["one", "two", "two.dpkg-old"] {
+        write(&node, &format!("cron.d/{name}"), &format!("7 3 29 2 * {user} echo {name}\n"));
+    }
+    std::fs::write(node.home().path().join("cron.d/binary"), b"\x80\n").unwrap();
+    let import = |path, flag| node.windlass(&["import", "crontab", path, "--cron=debian", flag]);
+
+    refused(import("cron.d", "--take-over"), "cron.d/binary: refused");
+    let is_taken = |name| read(&node, &format!("cron.d/{name}")).starts_with('#');
+    assert_eq!(["one", "two", "two.dpkg-old"].map(is_taken), [true, true, false]);
+    refused(import("cron.d/below", "--dry-run"), "neither `cron.d` nor cron's spool");
+
+    for name in [&*user, "tmp.1234"] {
+        write(&node, &format!("spool/cron/crontabs/{name}"), "7 3 29 2 * true\n");
+    }
+    let jobs = import("spool/cron/crontabs", "--json").json()["jobs"].clone();
+    assert_eq!(jobs.as_array().unwrap().len(), 1);
+    assert_eq!(jobs[0]["file"], format!("spool/cron/crontabs/{user}"));
+
+    let all = names(&node);
+    assert_eq!(all.len(), 3);
+    refused(node.windlass(&["job", "rm", &all[0], "missing", &all[1]]), "remove `missing`");
+    assert_eq!(names(&node), all[2..]);
+}
