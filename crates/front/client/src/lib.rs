@@ -7,6 +7,7 @@ pub mod addr;
 mod authorized_channel;
 pub mod failure;
 mod handshake;
+pub mod home;
 mod other_nodes;
 pub mod pin;
 mod resend;

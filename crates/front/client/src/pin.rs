@@ -19,7 +19,8 @@ pub fn path(addr: &str) -> Option<PathBuf> {
 /// Whether this file lists the certificate. Ask only after the node has presented it: before, the node may not have
 /// issued it yet.
 pub(crate) fn is_published(path: &Path, certificate: &CertificateDer<'_>) -> bool {
-    let mut published = CertificateDer::pem_file_iter(path).into_iter().flatten();
+    let text = super::home::access(path, |path| fs::read(path)).unwrap_or_default();
+    let mut published = CertificateDer::pem_slice_iter(&text);
     published.any(|published| published.is_ok_and(|published| published == *certificate))
 }
 

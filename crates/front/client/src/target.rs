@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use crate::addr::Address;
 use crate::failure::Failure;
-use crate::token;
+use crate::{home, token};
 
 /// Tells the user of something that is not a failure, such as a node that is slow to answer. The text may quote a node.
 pub type Notify = fn(&str);
@@ -46,12 +46,18 @@ impl Target {
         let addr = Address::parse(&self.node)?.text;
         let mut paths =
             [token::login_path(&addr), token::published_path(&addr)].into_iter().flatten();
-        paths.find(|path| path.exists()).map(|path| token::read(&path)).transpose()
+        paths.find(|path| home::exists(path)).map(|path| token::read(&path)).transpose()
     }
 
     pub(crate) fn no_token(&self) -> Failure {
         let addr =
             Address::parse(&self.node).map_or_else(|_| self.node.clone(), |address| address.text);
+        if home::hangs() {
+            return Failure::new(format!(
+                "no token for the node at {addr}: your home directory does not respond"
+            ))
+            .hint("give one in WINDLASS_TOKEN or with `--token-file`, or run this on a node");
+        }
         Failure::new(format!("no token for the node at {addr}"))
             .hint("run `windlass login`; or ask an admin for one from `windlass token create`, and give it in WINDLASS_TOKEN or with `--token-file`")
     }

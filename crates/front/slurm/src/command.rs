@@ -32,8 +32,8 @@ pub struct Context {
     pub target: Target,
     /// The caller's login name.
     pub user: String,
-    /// The current directory, unless it is gone or its name is not UTF-8.
-    pub directory: Option<String>,
+    /// Finds the current directory, unless it is gone or its name is not UTF-8. This hangs if the directory does.
+    pub directory: fn() -> Option<String>,
     /// The zone in which times are read and shown.
     pub zone: Zone,
 }

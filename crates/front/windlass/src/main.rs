@@ -78,7 +78,7 @@ fn slurm_context() -> Result<slurm::Context, Failure> {
     Ok(slurm::Context {
         target: client::Target { notify: |_| (), ..line.flags.target() },
         user: user::name(),
-        directory: working_dir::directory(None).ok(),
+        directory: || working_dir::directory(None).ok(),
         zone: std::env::var("TZ")
             .ok()
             .and_then(|name| calendar::Zone::find(name.trim_start_matches(':')))

@@ -1,7 +1,7 @@
 //! Chooses between plain text and TLS.
 
 use std::os::unix::fs::MetadataExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use rustls::pki_types::ServerName;
 
@@ -9,7 +9,7 @@ use super::local_peer::NodeUsers;
 use crate::addr::{Address, Scheme};
 use crate::failure::Failure;
 use crate::target::Target;
-use crate::{pin, token};
+use crate::{home, pin, token};
 
 /// The transport of a connection.
 #[derive(Clone, Debug)]
@@ -53,8 +53,9 @@ impl Transport {
 /// nothing else is known here, since any user may run that node.
 fn node_users(address: &Address, target: &Target, text: Option<&str>) -> Option<NodeUsers> {
     let in_data_dir = target.token_file.clone().filter(|path| token::is_in_data_dir(path));
-    let mut files = [in_data_dir, token::published_path(&address.text)].into_iter().flatten();
-    let of_token = files.find_map(|path| path.metadata().ok()).map(|file| file.uid());
+    let published = || home::access(&token::published_path(&address.text)?, Path::metadata).ok();
+    let file = in_data_dir.and_then(|path| path.metadata().ok()).or_else(published);
+    let of_token = file.map(|file| file.uid());
     if of_token.is_none() && !text.is_some_and(token::is_login) {
         return None;
     }
@@ -73,8 +74,8 @@ fn uses_tls(address: &Address, with_ca: bool) -> Result<bool, Failure> {
         ))),
         Some(Scheme::Http) => Ok(false),
         // A local node publishes its token, and its certificate only if it uses TLS.
-        None if pin::path(text).is_some_and(|path| path.exists()) => Ok(true),
-        None if token::published_path(text).is_some_and(|path| path.exists()) => Ok(false),
+        None if pin::path(text).is_some_and(|path| home::exists(&path)) => Ok(true),
+        None if token::published_path(text).is_some_and(|path| home::exists(&path)) => Ok(false),
         None => Ok(with_ca || !address.is_loopback()),
     }
 }

@@ -130,7 +130,8 @@ fn task(
     task.process.raw_words =
         raw.map(|(position, word)| RawWord { position, bytes: word.as_bytes().to_vec() }).collect();
 
-    let here = context.directory.as_deref();
+    let here = (context.directory)();
+    let here = here.as_deref();
     task.cwd = working_directory(flags.chdir.as_deref(), here)?;
     let submit_dir = here.unwrap_or(&task.cwd);
     task.env = variables::at_submission(flags, &shape, work.array.as_ref(), name, submit_dir);

@@ -40,6 +40,8 @@ pub(crate) struct Layers {
     /// The files that were read.
     pub(crate) files: Vec<String>,
     pub(super) has_unknown_variables: bool,
+    /// Whether a fault is in a place that may have been meant to choose the node.
+    pub(super) obscures_node: bool,
 }
 
 impl Layers {
@@ -57,7 +59,12 @@ impl Layers {
         layers.add_environment(command, tree);
         let unknown = variables::unknown(tree, std::env::vars_os().map(|(name, _)| name));
         layers.has_unknown_variables = !unknown.is_empty();
-        layers.faults.extend(variables::misspelt(tree, &unknown));
+        let (of_up, others): (Vec<_>, Vec<_>) =
+            unknown.iter().cloned().partition(|name| name.starts_with("WINDLASS_UP_"));
+        let others = variables::misspelt(tree, &others);
+        layers.obscures_node |= !others.is_empty();
+        layers.faults.extend(others);
+        layers.faults.extend(variables::misspelt(tree, &of_up));
         layers
     }
 
@@ -72,11 +79,13 @@ impl Layers {
             Ok(text) => text,
             Err(error) => {
                 let fault = Fault::at(Position::default(), format!("cannot be read: {error}"));
+                self.obscures_node = true;
                 return self.faults.push(fault.show(name, ""));
             }
         };
         let reading = reading::read(command, tree, text);
         self.faults.extend(reading.faults.iter().map(|fault| fault.show(name, text)));
+        self.obscures_node |= reading.obscures_node;
         for given in reading.given {
             let source = Source::File { name: name.clone(), line: given.position.line };
             self.set(tree, given.setting, given.values, source);
@@ -92,7 +101,7 @@ impl Layers {
                 continue;
             };
             let Ok(value) = value.into_string() else {
-                self.faults.push(format!("${variable}: is not UTF-8"));
+                self.add_fault_of(setting, format!("${variable}: is not UTF-8"));
                 continue;
             };
             let values: Vec<_> = match setting.value_kind {
@@ -100,10 +109,20 @@ impl Layers {
                 ValueKind::Switch | ValueKind::Count | ValueKind::One => vec![value],
             };
             match checker.problem(tree, setting, &values) {
-                Some(problem) => self.faults.push(format!("${variable}: {problem}")),
+                Some(problem) => self.add_fault_of(setting, format!("${variable}: {problem}")),
                 None => self.set(tree, at, values, Source::Variable(variable.clone())),
             }
         }
+    }
+
+    fn add_fault_of(&mut self, setting: &Setting, fault: String) {
+        self.obscures_node |= tree::may_choose_node(&setting.path, &setting.key);
+        self.faults.push(fault);
+    }
+
+    /// Where the address of the node comes from, unless it is the default.
+    pub(super) fn source_of_node(&self, tree: &Tree) -> Option<&Source> {
+        Some(&self.values[tree.find(&[], tree::NODE)?].as_ref()?.1)
     }
 
     fn set(&mut self, tree: &Tree, at: usize, mut values: Vec<String>, source: Source) {

@@ -19,6 +19,13 @@ pub(crate) struct File {
     pub(crate) named: bool,
 }
 
+impl File {
+    /// Whether it is the user's file, which is read without being asked for.
+    pub(super) fn is_of_user(&self) -> bool {
+        !self.named && user().is_some_and(|path| path == self.path)
+    }
+}
+
 /// The files to read; later ones take precedence.
 pub(crate) fn files(named: Option<&str>) -> Vec<File> {
     let variable = std::env::var_os(VARIABLE).map(PathBuf::from);

@@ -6,7 +6,7 @@ use clap::Command;
 use clap::error::ErrorKind;
 use document::{Fault, Node, Position, closest};
 
-use super::tree::{Setting, Tree, ValueKind, only_named};
+use super::tree::{Setting, Tree, ValueKind, may_choose_node, only_named};
 
 /// The size limit of a file of settings.
 const BYTES_MAX: usize = 1 << 20;
@@ -30,9 +30,11 @@ pub(crate) struct Given {
 pub(crate) struct ParsedFile {
     pub(crate) given: Vec<Given>,
     pub(crate) faults: Vec<Fault>,
+    /// Whether a fault is in a place that may have been meant to choose the node.
+    pub(crate) obscures_node: bool,
 }
 
-/// Parses a configuration file. If there is any fault, none of the values may be used.
+/// Parses a configuration file. Values with a fault are left out.
 pub(crate) fn read(command: &Command, tree: &Tree, text: &str) -> ParsedFile {
     let mut parsed = ParsedFile::default();
     match document::read(text, BYTES_MAX) {
@@ -41,22 +43,24 @@ pub(crate) fn read(command: &Command, tree: &Tree, text: &str) -> ParsedFile {
         Ok(Node::Value(_) | Node::List(_)) => {
             let position = Position { line: 1, column: 1, width: 1 };
             let fault = Fault::at(position, "expected settings, each `KEY: VALUE`");
-            parsed.faults.push(fault.hint("such as `node: 127.0.0.1:7400`"));
+            parsed.add_fault(&[], "", fault.hint("such as `node: 127.0.0.1:7400`"));
         }
-        Err(fault) => parsed.faults.push(fault),
+        Err(fault) => parsed.add_fault(&[], "", fault),
     }
     let mut checker = Checker::new(command);
-    for given in &parsed.given {
+    for given in std::mem::take(&mut parsed.given) {
         let setting = &tree.settings[given.setting];
-        if let Some(problem) = checker.problem(tree, setting, &given.values) {
-            let fault = Fault::at(given.position, format!("{}: {problem}", setting.key));
-            parsed.faults.push(match checker.split_value(tree, setting, &given.values) {
-                Some(meant) => fault.hint(format!(
-                    "in `[…]` a comma separates values: quote a value that contains one, as in `['{meant}']`"
-                )),
-                None => fault,
-            });
+        let Some(problem) = checker.problem(tree, setting, &given.values) else {
+            parsed.given.push(given);
+            continue;
+        };
+        let mut fault = Fault::at(given.position, format!("{}: {problem}", setting.key));
+        if let Some(meant) = checker.split_value(tree, setting, &given.values) {
+            fault = fault.hint(format!(
+                "in `[…]` a comma separates values: quote a value that contains one, as in `['{meant}']`"
+            ));
         }
+        parsed.add_fault(&setting.path, &setting.key, fault);
     }
     parsed.faults.sort_by_key(|fault| fault.position);
     parsed.faults.truncate(FAULTS_MAX);
@@ -64,6 +68,12 @@ pub(crate) fn read(command: &Command, tree: &Tree, text: &str) -> ParsedFile {
 }
 
 impl ParsedFile {
+    /// `key` is where the fault is, in the section at `path`.
+    fn add_fault(&mut self, path: &[String], key: &str, fault: Fault) {
+        self.obscures_node |= may_choose_node(path, key);
+        self.faults.push(fault);
+    }
+
     fn section(
         &mut self,
         tree: &Tree,
@@ -84,7 +94,8 @@ impl ParsedFile {
                     let example = example.first().map_or("json", String::as_str);
                     let problem = format!("`{key}` is a command: expected its flags");
                     let fault = Fault::at(position, problem);
-                    self.faults.push(fault.hint(format!("write `{key}: {{ {example}: … }}`")));
+                    let hint = format!("write `{key}: {{ {example}: … }}`");
+                    self.add_fault(&below, "", fault.hint(hint));
                 }
                 (Some(setting), node) => match values(&tree.settings[setting], node) {
                     Ok(values) => {
@@ -93,10 +104,10 @@ impl ParsedFile {
                     }
                     Err(problem) => {
                         let fault = Fault::at(at, format!("{key}: {problem}"));
-                        self.faults.push(fault);
+                        self.add_fault(path, &key, fault);
                     }
                 },
-                (None, _) => self.faults.push(unknown_setting(tree, path, &key, at)),
+                (None, _) => self.add_fault(path, &key, unknown_setting(tree, path, &key, at)),
             }
         }
     }
@@ -351,6 +362,20 @@ mod tests {
             | ^
         hint: such as `node: 127.0.0.1:7400`
         ");
+    }
+
+    #[test]
+    fn only_faults_in_the_sections_of_other_commands_leave_the_node_clear() {
+        let command = Cli::command();
+        let tree = Tree::of(&command);
+        let obscures = |text| read(&command, &tree, text).obscures_node;
+        for text in ["up: {cpsu: 1}", "up: {cpus: x}", "up: {cpus: }", "up: 1", "run: {a: b}"] {
+            assert!(!faults(text).is_empty() && !obscures(text), "{text}");
+        }
+        let unclear = ["nod: a", "node: [a]", "node: {a: b}", "down: {dir: d}", "up: {node: a}"];
+        for text in unclear.into_iter().chain(["up: {down: {}}", "up: [", "- a", "down: d"]) {
+            assert!(obscures(text), "{text}");
+        }
     }
 
     /// Inputs found by the fuzzer must not panic, and every position must be printable.

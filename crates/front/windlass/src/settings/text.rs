@@ -1,6 +1,9 @@
 //! Configuration files as they were read, before they are understood.
 
 use std::io::{self, ErrorKind};
+use std::path::Path;
+
+use client::home;
 
 use super::paths::{self, File};
 
@@ -9,17 +12,51 @@ pub(super) struct Text {
     pub(super) content: io::Result<String>,
 }
 
-impl Text {
-    /// The files that apply; `named` is the one given on the command line.
-    pub(super) fn all(named: Option<&str>) -> Vec<Text> {
-        paths::files(named).iter().filter_map(Text::of).collect()
+/// The files that apply to a command.
+#[derive(Default)]
+pub(super) struct Files {
+    pub(super) texts: Vec<Text>,
+    /// The user's file, if it is left out because its file system does not work.
+    pub(super) unavailable: Option<Text>,
+}
+
+impl Files {
+    /// Waits for each file for as long as it takes. `named` is the one given on the command line.
+    pub(super) fn all(named: Option<&str>) -> Files {
+        let texts = paths::files(named).iter().filter_map(Text::of).collect();
+        Files { texts, unavailable: None }
     }
 
+    /// The same without the user's file, if that hangs or is stale.
+    pub(super) fn available(named: Option<&str>) -> Files {
+        let mut files = Files::default();
+        for file in paths::files(named) {
+            if !file.is_of_user() {
+                files.texts.extend(Text::of(&file));
+                continue;
+            }
+            match Text::with(&file, home::access(&file.path, read)) {
+                Some(text) if text.content.as_ref().is_err_and(home::is_outage) => {
+                    files.unavailable = Some(text)
+                }
+                text => files.texts.extend(text),
+            }
+        }
+        files
+    }
+}
+
+fn read(path: &Path) -> io::Result<String> {
+    std::fs::File::open(path).map(document::text::Reader::new).and_then(io::read_to_string)
+}
+
+impl Text {
     /// `None` for a usual file that is missing, or that this user may not read: it does not apply then.
     pub(super) fn of(file: &File) -> Option<Text> {
-        let content = std::fs::File::open(&file.path)
-            .map(document::text::Reader::new)
-            .and_then(io::read_to_string);
+        Text::with(file, read(&file.path))
+    }
+
+    fn with(file: &File, content: io::Result<String>) -> Option<Text> {
         match content.as_ref().map_err(io::Error::kind) {
             Err(ErrorKind::NotFound | ErrorKind::PermissionDenied) if !file.named => None,
             _ => Some(Text { name: file.path.display().to_string(), content }),

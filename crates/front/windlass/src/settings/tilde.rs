@@ -13,7 +13,7 @@ fn expanded(path: &Path) -> Option<PathBuf> {
 pub(crate) fn path(path: impl Into<PathBuf>) -> PathBuf {
     let path = path.into();
     match expanded(&path) {
-        Some(in_home) if !path.exists() => in_home,
+        Some(in_home) if !client::home::exists(&path) => in_home,
         _ => path,
     }
 }

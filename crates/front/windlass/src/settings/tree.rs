@@ -40,6 +40,10 @@ pub(super) const RESERVED: [&str; 28] = [
 /// Settings of `up` apply to `join` as well, which has no section of its own.
 pub(super) const UP: &str = "up";
 pub(super) const JOIN: &str = "join";
+/// It works despite faults, as long as it is clear which node is meant.
+pub(super) const DOWN: &str = "down";
+/// The key of the node that a command calls.
+pub(super) const NODE: &str = "node";
 /// These must work with a faulty file.
 pub(super) const WITHOUT_SETTINGS: [&str; 2] = ["config", "help"];
 
@@ -148,6 +152,13 @@ impl Tree {
             self.walk(below, &path);
         }
     }
+}
+
+/// Whether this key, in the section at `path`, may have been meant to choose the node that `down` stops. It may be
+/// misspelt, or indented too far.
+pub(super) fn may_choose_node(path: &[String], key: &str) -> bool {
+    let chooses = |word: &str| [NODE, DOWN].contains(&word);
+    path.first().is_none_or(|section| chooses(section)) || chooses(key)
 }
 
 /// A copy of the command line with only the commands that these words may name. A copy of all of them takes a

@@ -256,3 +256,28 @@ fn a_tilde_is_the_home_unless_a_directory_of_that_name_holds_a_node() {
     let shown = home.windlass(&["down"]).to_string();
     assert!(shown.contains("warning: `./~/wl` holds a node"), "{shown}");
 }
+
+#[test]
+fn down_works_despite_faults_unless_they_may_name_another_node() {
+    let mut nodes = [(); 2].map(|()| Home::new().up());
+    let down = |node: &crate::node::Node, settings: &str, flags: &[&str]| {
+        fs::write(node.home().path().join("settings.yaml"), settings).unwrap();
+        let words = [&["-c", "settings.yaml"], flags, &["down"]].concat();
+        let mut command = node.home().command(&words);
+        CommandOutput(command.env_remove("WINDLASS_NODE").output().unwrap())
+    };
+
+    let [first, second] = &mut nodes;
+    let named = format!("node: {}\n", first.api());
+    for unclear in ["down: {data-dri: other}", "up: {node: other}"] {
+        crate::jobs::refused(down(first, &format!("{named}{unclear}"), &[]), "none was stopped");
+    }
+    let stopped = down(first, &format!("{named}up: {{histroy-keep: 1, cpus: x}}"), &[]);
+    assert!(stopped.0.status.success() && stopped.to_string().contains("histroy"), "{stopped}");
+    first.ended();
+
+    // As the package's stop script calls it.
+    let api = second.api().to_string();
+    crate::jobs::done(down(second, "down: {data-dir: other}\nverbose: x\nnod: a", &["-N", &api]));
+    second.ended();
+}

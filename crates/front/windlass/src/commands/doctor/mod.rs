@@ -134,8 +134,8 @@ async fn examine_machine(args: &Args, flags: &GlobalFlags, line: &clap::Command)
     let file = flags.config.as_deref().and_then(|path| path.to_str());
     let named = args.data_dir.clone().or_else(|| settings::data_dir_of_up(line, file));
     let mut findings = match dirs::data_dir(named) {
-        Ok(dir) => node::examine_machine(&dir).await,
-        Err(_) => Vec::new(),
+        Ok(dir) if !client::home::hangs_at(&dir) => node::examine_machine(&dir).await,
+        _ => Vec::new(),
     };
 
     // A directory that is named here need not be that of the service.

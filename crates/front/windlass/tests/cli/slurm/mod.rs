@@ -2,6 +2,7 @@
 
 mod clients;
 mod dependencies;
+mod hung_home;
 mod queries;
 mod rights;
 mod sbatch;
