@@ -46,6 +46,8 @@ commands! {
         SetSecret RemoveSecret;
     "it only decides what history deletes; the properties of the state machine draw it":
         KeepRun;
+    "the planner sees a task leave or enter the queue, as with a hold; the properties of the state machine draw it":
+        SetArrayLimit SetAfter;
     "it only changes what people are told":
         AuditEntry SetReceiver SetMailServer TestAlert NoteTrouble EndWebhook FailWebhook;
 }

@@ -190,5 +190,7 @@ levels! {
         MAINTENANCE,
         /// Tasks stay away from a node that lacks their directory, and a start that hangs is no usage.
         SHARED_DIRECTORIES,
+        /// The limit of an array, and the runs that a run waits for, can be changed.
+        UPDATED_RUNS,
     }
 }

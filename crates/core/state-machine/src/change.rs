@@ -22,6 +22,10 @@ model::named_enum! {
         SetPriority = "set-priority",
         /// The timeout of a run was changed.
         SetTimeout = "set-timeout",
+        /// The number of elements that an array runs at once was changed.
+        SetArrayLimit = "set-array-limit",
+        /// The runs that a run waits for were changed.
+        SetAfter = "set-after",
         /// A task that waited for a person was approved.
         Approve = "approve",
         /// Elements were asked to move.

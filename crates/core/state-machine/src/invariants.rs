@@ -95,10 +95,6 @@ impl State {
             let goes_on = task.progress.iter().all(|(ordinal, _)| task.is_under_way(ordinal));
             check(goes_on, "an element that has ended has a checkpoint");
 
-            let parallel_max = array.parallel_max() as usize;
-            let is_within = parallel_max == 0 || task.live.len() <= parallel_max;
-            check(is_within, "more elements are placed than its parallel limit allows");
-
             let has_succeeded = task.live.values().filter(|live| live.succeeded.is_some()).count();
             let is_whole = task.live.len() as u64 == spec.at_once();
             let may_wait = has_succeeded == 0 || is_whole && has_succeeded < task.live.len();

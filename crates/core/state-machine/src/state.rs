@@ -104,6 +104,16 @@ impl GraphIndex {
             self.parents.insert(id);
         }
     }
+
+    /// Removes a run that has no children left.
+    pub(crate) fn remove(&mut self, id: RunId, run: &Run) {
+        self.count -= u64::from(run.graph.is_some());
+        self.turns.remove(id, &run.spec);
+        for after in &run.spec.graph.after {
+            self.followers.remove(&(after.run, id));
+            self.element_followers.remove(&(after.run, id));
+        }
+    }
 }
 
 /// The identity of a cluster.
@@ -524,12 +534,7 @@ impl State {
         }
         self.sharing.run_times.end_run(id);
         self.track_records.end_run(id, &run);
-        self.graphs.count -= u64::from(run.graph.is_some());
-        self.graphs.turns.remove(id, spec);
-        for after in &spec.graph.after {
-            self.graphs.followers.remove(&(after.run, id));
-            self.graphs.element_followers.remove(&(after.run, id));
-        }
+        self.graphs.remove(id, &run);
         Some(run)
     }
 }

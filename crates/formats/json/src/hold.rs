@@ -1,7 +1,9 @@
-//! Requests that hold a run, release it or change its priority, and the responses.
+//! Requests that hold a run, release it or change its settings, and the responses.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
+
+use crate::dependencies::After;
 
 /// Why a run is held. All fields are optional.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -47,6 +49,34 @@ pub struct SetTimeout {
     /// How long an attempt may run from its start, in milliseconds; 0 for no limit.
     #[schema(value_type = u64, example = 7_200_000)]
     pub timeout_ms: Option<u64>,
+    /// A human-readable reason.
+    #[schema(max_length = 1000)]
+    pub reason: Option<String>,
+    /// Who makes the request, as `user:NAME`. Only used with the token of the data directory.
+    pub actor: Option<String>,
+}
+
+/// The new limit of an array.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct SetArrayLimit {
+    /// How many of its elements may be placed at once; 0 for no limit.
+    #[schema(value_type = u32, example = 10)]
+    pub parallel_max: Option<u32>,
+    /// A human-readable reason.
+    #[schema(max_length = 1000)]
+    pub reason: Option<String>,
+    /// Who makes the request, as `user:NAME`. Only used with the token of the data directory.
+    pub actor: Option<String>,
+}
+
+/// The new dependencies of a run.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct SetAfter {
+    /// The runs that it waits for from now on. If there are none, it no longer waits.
+    #[schema(value_type = Vec<After>, max_items = 1000)]
+    pub after: Option<Vec<After>>,
     /// A human-readable reason.
     #[schema(max_length = 1000)]
     pub reason: Option<String>,

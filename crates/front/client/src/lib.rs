@@ -5,6 +5,7 @@
 
 pub mod addr;
 mod authorized_channel;
+pub mod exec;
 pub mod failure;
 mod handshake;
 pub mod home;

@@ -147,6 +147,8 @@ impl<'a> Call<'a> {
                     self.exchange.push(match input {
                         Input::Stdin(bytes) => Piece::Stdin(bytes),
                         Input::Resize(size) => Piece::Resize(size),
+                        // Only the client of a task's own terminal says this.
+                        Input::HangUp(_) => continue,
                     });
                 }
             }

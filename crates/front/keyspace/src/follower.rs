@@ -159,7 +159,7 @@ impl Follower {
                 let at = *task as usize;
                 let was = &old.tasks[at].blocked;
                 let is = &new.tasks[at].blocked;
-                if old.spec.tasks[at].array != new.spec.tasks[at].array {
+                if old.spec.tasks[at].array.is_none() && new.spec.tasks[at].array.is_some() {
                     let single = Elements::new(*id, *task, &old.spec.tasks[at], TaskState::Waiting);
                     edit.delete_elements(&Arc::new(single), 0..1);
                     touched.insert((*id, *task), all(&new, *task));

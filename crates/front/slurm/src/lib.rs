@@ -19,6 +19,7 @@ mod salloc;
 mod sbatch;
 mod scancel;
 mod scontrol;
+mod seff;
 mod sinfo;
 mod squeue;
 mod srun;
@@ -30,11 +31,12 @@ use std::process::ExitCode;
 
 use client::failure::Failure;
 pub use command::Context;
+use model::job::slurm::JOIN_COMMAND;
 
 /// The names of the commands.
-pub const COMMANDS: [&str; 10] = [
+pub const COMMANDS: [&str; 11] = [
     "sbatch", "squeue", "sacct", "scancel", "scontrol", "sinfo", "srun", "salloc", "sacctmgr",
-    "sshare",
+    "sshare", "seff",
 ];
 
 /// Runs the command that the first of `words` names; `None` if it is none of Slurm's. `context` is
@@ -48,6 +50,9 @@ pub fn start(words: &[OsString], context: fn() -> Result<Context, Failure>) -> O
                 .unwrap_or_else(|failure| command::report("srun", &failure));
             return Some(ExitCode::from(code));
         }
+        [first, rest @ ..] if first == JOIN_COMMAND[1] => {
+            return Some(ExitCode::from(command::report("srun", &srun::join_job(rest))));
+        }
         _ => Path::new(program).file_name()?.to_str().filter(|name| COMMANDS.contains(name))?,
     };
     let run = async {
@@ -57,6 +62,7 @@ pub fn start(words: &[OsString], context: fn() -> Result<Context, Failure>) -> O
             "sacct" => sacct::execute(words, context).await,
             "scancel" => scancel::execute(words, context).await,
             "scontrol" => scontrol::execute(words, context).await,
+            "seff" => seff::execute(words, context).await,
             "sinfo" => sinfo::execute(words, context).await,
             "srun" => srun::execute(words, context).await,
             "salloc" => salloc::execute(words, context).await,

@@ -5,7 +5,9 @@ use std::fmt::Write;
 use clap::Command;
 
 use crate::command::parser;
-use crate::{accounts, manual, sacct, salloc, sbatch, scancel, scontrol, sinfo, squeue, srun};
+use crate::{
+    accounts, manual, sacct, salloc, sbatch, scancel, scontrol, seff, sinfo, squeue, srun,
+};
 
 const PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/reference/slurm-flags.md");
 const HEAD: &str = "# Flags, fields and variables of Slurm's commands
@@ -70,6 +72,7 @@ fn the_reference_has_every_flag_field_and_variable() {
         (parser::<sinfo::Flags>("sinfo"), sinfo::fields::FIELDS.names()),
         (parser::<scancel::Flags>("scancel"), Vec::new()),
         (parser::<scontrol::Flags>("scontrol"), Vec::new()),
+        (parser::<seff::Flags>("seff"), Vec::new()),
         (parser::<accounts::Sacctmgr>("sacctmgr"), Vec::new()),
         (parser::<accounts::Sshare>("sshare"), Vec::new()),
     ] {

@@ -1,9 +1,9 @@
-//! Canceling runs, approving their tasks, holding and releasing them, and changing their priority.
+//! Canceling runs, approving their tasks, holding and releasing them, and changing their settings.
 //!
 //! Holds and priorities apply to whole runs, because the state machine keeps them once for each run. They
 //! do not affect elements that have started.
 
-use model::{Cause, Hinted, Refused, RunId};
+use model::{After, Cause, Hinted, JobSpec, Refused, RunId};
 use node_cluster::commit::{Committer, check_lengths, unexpected};
 use node_cluster::read::StateReader;
 use proto::api::{Canceled, HeldRun, ReleasedRun};
@@ -12,6 +12,8 @@ use proto::record::command::Kind;
 use proto::record::{self, HoldRun, ReleaseRun, SetPriority};
 use query::{HistoryReader, Resolved};
 use state_machine::Answer;
+
+use crate::submit::{ELEMENT_LOOKUPS_MAX, links};
 
 /// The highest priority.
 const PRIORITY_MAX: u32 = 100;
@@ -242,6 +244,65 @@ impl RunControl<'_> {
             from: self.committer.source(),
         };
         self.commit_for_run(run, what, Kind::SetTimeout(set)).await.map(|_| run)
+    }
+
+    /// Changes how many elements of the array that `id` refers to may be placed at once, and returns the run.
+    pub async fn set_array_limit(
+        &self,
+        id: &str,
+        parallel_max: u32,
+        because: Cause,
+    ) -> Result<RunId, Refused> {
+        let what = "change the limit of";
+        let run = self.run_to_change(id, what, &because).await?;
+        let set = record::SetArrayLimit {
+            run: run.0,
+            parallel_max,
+            because: Some(because.into()),
+            from: self.committer.source(),
+        };
+        self.commit_for_run(run, what, Kind::SetArrayLimit(set)).await.map(|_| run)
+    }
+
+    /// Replaces the runs that the run of `id` waits for, and returns that run.
+    pub async fn set_after(
+        &self,
+        id: &str,
+        after: Vec<After>,
+        because: Cause,
+    ) -> Result<RunId, Refused> {
+        let what = "change the dependencies of";
+        let run = self.run_to_change(id, what, &because).await?;
+
+        // What has ended is looked up again if more ends before the commit.
+        let mut lookups_left = after.len() + ELEMENT_LOOKUPS_MAX as usize;
+        loop {
+            let view = self.state.view().await?;
+            let live = view.state.run(run).ok_or_else(|| Refused::has_ended(run, what))?;
+            let mut spec = JobSpec::clone(&live.spec);
+            spec.set_after(after.clone());
+            if let Some(fault) = spec.faults().iter().find(|fault| fault.field == "after") {
+                return Err(Refused::invalid(fault.to_string()));
+            }
+
+            let ended = links::ended_runs(&view, self.history, &spec).await?;
+            let broken =
+                self.history.read(|history| query::broken_after(&view, history, &spec)).await?;
+            let set = record::SetAfter {
+                run: run.0,
+                after: after.iter().map(Into::into).collect(),
+                ended,
+                broken,
+                because: Some(because.clone().into()),
+                from: self.committer.source(),
+            };
+            match self.committer.commit(Kind::SetAfter(set)).await {
+                Err(Refused::NotFound(..) | Refused::Overloaded { .. }) if lookups_left > 0 => {
+                    lookups_left -= 1
+                }
+                answer => return answer.map(|_| run),
+            }
+        }
     }
 
     async fn run_to_change(&self, id: &str, what: &str, because: &Cause) -> Result<RunId, Refused> {

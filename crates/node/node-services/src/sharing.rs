@@ -107,7 +107,9 @@ impl Sharing<'_> {
         observer: &Observer,
     ) -> Result<UsageReport, Refused> {
         let by = GroupBy::parse(&request.by);
-        let by = by.ok_or_else(|| Refused::invalid("by: must be `owner`, `namespace` or `job`"))?;
+        let by = by.ok_or_else(|| {
+            Refused::invalid("by: must be `owner`, `namespace`, `job` or `account`")
+        })?;
         let now_ms = system::now_ms();
         let until_ms = Some(request.until_ms).filter(|ms| *ms > 0).unwrap_or(now_ms);
         let since_ms = Some(request.since_ms)

@@ -78,6 +78,8 @@ pub use tally::{Tally, TooLarge};
 
 /// The label whose value is shown as the title of a run.
 pub const TITLE: &str = "title";
+/// The label that names the account to which the usage of a run is charged.
+pub const ACCOUNT: &str = "account";
 
 /// A job: named tasks that form one run when it is started.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

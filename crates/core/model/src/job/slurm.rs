@@ -25,6 +25,12 @@ pub const ENVIRONMENT_BYTES_MAX: usize = 1 << 20;
 pub const SCRIPT_BYTES_MAX: usize = 4 << 20;
 /// The name of the processes whose descendants are steps.
 pub const STEP_PARENT: &str = "srun";
+/// The command that starts a step from outside of its job, once it runs inside of the job's attempt.
+pub const JOIN_COMMAND: [&str; 2] = ["/proc/self/exe", "__join_job"];
+/// The variable that tells that command the id of the attempt's main process.
+pub const MAIN_PID: &str = "WINDLASS_MAIN_PID";
+/// The variable with the dependencies of a job, as they were given to `sbatch`.
+const DEPENDENCY: &str = "SLURM_JOB_DEPENDENCY";
 /// Indices of arrays are below this.
 pub const INDICES_MAX: u32 = 10_000_000;
 /// What `%a` stands for in a job that is no array.
@@ -83,6 +89,14 @@ impl TaskSpec {
 }
 
 impl JobSpec {
+    /// Replaces the runs that it waits for, and drops the variable that describes the former ones.
+    pub fn set_after(&mut self, after: Vec<super::graph::After>) {
+        self.graph.after = after;
+        for task in self.tasks.iter_mut().filter(|task| task.process.slurm.is_some()) {
+            task.env.retain(|(name, _)| name != DEPENDENCY);
+        }
+    }
+
     /// The value of one of its labels. Slurm's commands record the name of a job and some flags there.
     pub fn label(&self, key: &str) -> Option<&str> {
         self.labels.iter().find(|(own, _)| own == key).map(|(_, value)| value.as_str())

@@ -30,8 +30,8 @@ pub struct JobRequests {
 }
 
 impl JobRequests {
-    /// A job with only its namespace, owner, name and title, and the resources and limits of its tasks;
-    /// `None` if it is invalid.
+    /// A job with only its namespace, owner, name, title and account, and the resources and limits of its
+    /// tasks; `None` if it is invalid.
     pub fn decode(&mut self, job: &[u8]) -> Option<Arc<JobSpec>> {
         let reduced = reduce(job)?;
         if let Some(known) = self.known.get(&reduced) {
@@ -55,16 +55,17 @@ fn reduce(mut job: &[u8]) -> Option<Vec<u8>> {
         let (tag, value) = next_field(&mut job)?;
         if tag == TASKS_TAG {
             put_field(&mut reduced, tag, &reduce_task(value)?);
-        } else if JOB_TAGS.contains(&tag) || tag == LABELS_TAG && is_title(value) {
+        } else if JOB_TAGS.contains(&tag) || tag == LABELS_TAG && groups_usage(value) {
             put_field(&mut reduced, tag, value);
         }
     }
     Some(reduced)
 }
 
-/// The key is the first field of a label.
-fn is_title(mut label: &[u8]) -> bool {
-    next_field(&mut label).is_some_and(|(_, key)| key == model::job::TITLE.as_bytes())
+/// Whether usage can be grouped by a label. Its key is its first field.
+fn groups_usage(mut label: &[u8]) -> bool {
+    let keys = [model::job::TITLE, model::job::ACCOUNT].map(str::as_bytes);
+    next_field(&mut label).is_some_and(|(_, key)| keys.contains(&key))
 }
 
 fn reduce_task(mut task: &[u8]) -> Option<Vec<u8>> {

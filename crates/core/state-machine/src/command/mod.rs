@@ -29,6 +29,8 @@ pub(crate) mod remove_node;
 pub(crate) mod report;
 pub(crate) mod schedule;
 pub(crate) mod secret;
+pub(crate) mod set_after;
+pub(crate) mod set_array_limit;
 pub(crate) mod set_priority;
 pub(crate) mod set_timeout;
 pub(crate) mod sharing;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use model::{JobSpec, Parent, RunId};
+use model::{After, JobSpec, Parent, RunId};
 use proto::record::EndedRun;
 
 use crate::answer::Refusal;
@@ -34,7 +34,8 @@ pub(crate) fn find_child(
     let element = parent.attempt.element;
     let (ordinal, live) = state.current_attempt(parent).ok_or(Refusal::ParentEnded)?;
     let is_stopping = live.is_being_ended();
-    if waits_for_ancestor(state, &run.spec, parent) {
+    // A parent ends only after its children.
+    if depends_on(state, &run.spec.graph.after, element.run) {
         return Err(Refusal::WaitsForParent);
     }
     let graph = state.run_mut(element.run).and_then(|parent_run| parent_run.graph.as_mut());
@@ -80,12 +81,12 @@ fn child(spec: &JobSpec, parent: Parent, digest: &[u8]) -> Child {
     }
 }
 
-/// Whether a child would wait for its parent, which ends only after it.
-fn waits_for_ancestor(state: &State, spec: &JobSpec, parent: Parent) -> bool {
-    let mut next: Vec<RunId> = spec.graph.after.iter().map(|after| after.run).collect();
+/// Whether one of the awaited runs is `target`, or cannot end before it.
+pub(crate) fn depends_on(state: &State, awaited: &[After], target: RunId) -> bool {
+    let mut next: Vec<RunId> = awaited.iter().map(|after| after.run).collect();
     let mut seen = BTreeSet::new();
     while let Some(id) = next.pop() {
-        if id == parent.attempt.element.run {
+        if id == target {
             return true;
         }
         let Some(run) = state.runs.get_if_decoded(id) else { continue };

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use model::{Cause, Fence, GpuSet, NodeId, RangeSet, RunId, StopCause, TaskSpec, TaskState};
+use model::{
+    Cause, Fence, GpuSet, NodeId, RangeSet, RunId, StopCause, TaskSpec, TaskState, Topology,
+};
 use proto::record::{
     EndedRun, Placed, RunTask, TaskPlaced, TaskProgress, TaskQueuedLater, TaskRetryState,
     TouchedRun,
@@ -11,7 +13,8 @@ use proto::record::{
 use super::fields::{self, ItemResult};
 use crate::node::{Assigned, Loan};
 use crate::run::{
-    ActiveAttempt, Failure, Progress, QueuedLater, RetryState, Run, Sites, TaskResults, TaskRun,
+    ActiveAttempt, Failure, GraphRun, Progress, QueuedLater, RetryState, Run, Sites, TaskResults,
+    TaskRun,
 };
 
 /// A run whose tasks are being read.
@@ -29,6 +32,11 @@ impl RunBuilder {
     pub(super) fn new(id: RunId, item: TouchedRun) -> Result<RunBuilder, String> {
         let mut run = fields::run(id, &item.job.ok_or("a run has no job")?, item.submitted_ms)?;
         run.results_bytes = item.results_bytes.min(model::Results::RUN_BYTES_MAX);
+        // A run whose dependencies were taken away stays a graph, although its job is none.
+        if run.graph.is_none() && item.graph.is_some() {
+            let topology = Topology::new(&run.spec).map_err(|_| "a run has invalid tasks")?;
+            run.graph = Some(Box::new(GraphRun::new(topology)));
+        }
         if let Some(graph) = &mut run.graph
             && let Some(item) = item.graph
         {

@@ -53,8 +53,8 @@ pub(crate) fn queue(state: &State) -> Vec<QueuedTask> {
 /// All timers of tasks, with the ordinals of their elements.
 pub(crate) type Timers = BTreeMap<Timer, BTreeSet<u32>>;
 
-/// Derives retry timers from delayed elements, and timeouts from the time of submission, unless
-/// they have passed.
+/// Derives retry timers from delayed elements, and timeouts from when their task became ready,
+/// unless they have passed.
 pub(crate) fn timers(state: &State) -> Timers {
     let mut timers = Timers::new();
     for (id, run) in state.runs().iter() {
@@ -78,13 +78,14 @@ pub(crate) fn timers(state: &State) -> Timers {
                 let timer = timer(retry_state.due_ms, TaskTimer::Retry);
                 timers.entry(timer).or_default().insert(*ordinal);
             }
+            let Some(ready_ms) = run.ready_ms(position) else { continue };
             let absent_wait_ms = spec.each_node.as_ref().map_or(0, |each| each.wait_ms);
             for (after_ms, kind) in [
                 (absent_wait_ms, TaskTimer::Absence),
                 (spec.pending_timeout_ms, TaskTimer::Pending),
                 (spec.total_timeout_ms, TaskTimer::Total),
             ] {
-                let at_ms = run.submitted_ms + after_ms;
+                let at_ms = ready_ms + after_ms;
                 if after_ms > 0 && at_ms > state.time_ms() {
                     timers.entry(timer(at_ms, kind)).or_default();
                 }

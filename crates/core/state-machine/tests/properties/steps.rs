@@ -92,6 +92,14 @@ pub(crate) enum Step {
         run: u8,
         priority: u8,
     },
+    SetArrayLimit {
+        run: u8,
+        most: u8,
+    },
+    SetAfter {
+        run: u8,
+        after: Option<u8>,
+    },
     Wait {
         ms: u16,
     },
@@ -156,6 +164,10 @@ pub(crate) fn step() -> impl Strategy<Value = Step> {
         1 => any::<(u8, bool)>().prop_map(|(run, undo)| Step::Keep { run, undo }),
         1 => (any::<u8>(), 49..102u8)
             .prop_map(|(run, priority)| Step::SetPriority { run, priority }),
+        1 => prop_oneof![
+            (any::<u8>(), 0..4u8).prop_map(|(run, most)| Step::SetArrayLimit { run, most }),
+            any::<(u8, Option<u8>)>().prop_map(|(run, after)| Step::SetAfter { run, after }),
+        ],
         2 => (0..600u16).prop_map(|ms| Step::Wait { ms }),
         1 => prop_oneof![
             (0..600u16).prop_map(|ms| Step::Leap { ms }),
@@ -465,6 +477,21 @@ pub(crate) fn keep(state: &State, run: u8, undo: bool) -> Kind {
 pub(crate) fn set_priority(state: &State, run: u8, priority: u8) -> Kind {
     let (run, priority) = (some_run(state, run), priority.into());
     Kind::SetPriority(record::SetPriority { run, priority, ..Default::default() })
+}
+
+pub(crate) fn set_array_limit(state: &State, run: u8, most: u8) -> Kind {
+    let run = some_run(state, run);
+    Kind::SetArrayLimit(record::SetArrayLimit {
+        run,
+        parallel_max: most.into(),
+        ..Default::default()
+    })
+}
+
+pub(crate) fn set_after(state: &State, run: u8, after: Option<u8>) -> Kind {
+    let awaited = |run| proto::job::After { run: some_run(state, run), ..Default::default() };
+    let after = Vec::from_iter(after.map(awaited));
+    Kind::SetAfter(record::SetAfter { run: some_run(state, run), after, ..Default::default() })
 }
 
 pub(crate) fn cancel(state: &State, run: u8, first: u8, last: u8) -> Kind {

@@ -10,8 +10,8 @@ use state_machine::{Action, Answer, Assigned, Event, RaisedAlert, State, Timer};
 use crate::naive;
 use crate::steps::{
     Step, cancel, create_token, drain, end_recovery, hold, keep, lose, place, recover, register,
-    reject_unplaceable, release, remove, report, rerun, resume, revoke_token, set_condition,
-    set_member, set_member_key, set_priority, submit, with_old_key,
+    reject_unplaceable, release, remove, report, rerun, resume, revoke_token, set_after,
+    set_array_limit, set_condition, set_member, set_member_key, set_priority, submit, with_old_key,
 };
 use crate::store::{Store, created};
 
@@ -138,6 +138,13 @@ impl World {
                 if !self.events.iter().any(is_last_attempt) {
                     assert!(on.takes_work() || on.rebooted_by().is_some_and(|by| by.run == run));
                     assert!(placed.held.is_none(), "nothing of a held run is placed");
+                    for (task, spec) in placed.tasks.iter().zip(&placed.spec.tasks) {
+                        let most = spec.indices().parallel_max() as usize;
+                        assert!(
+                            most == 0 || task.live.len() <= most,
+                            "the limit of an array holds"
+                        );
+                    }
                     let constraints = &placed.spec.tasks[0].nodes.constraints;
                     assert!(
                         constraints.is_empty() || on.labels.contains_key("disk"),
@@ -243,6 +250,8 @@ impl World {
             Step::Hold { run } => Some(hold(&self.state, run)),
             Step::Release { run } => Some(release(&self.state, run)),
             Step::Keep { run, undo } => Some(keep(&self.state, run, undo)),
+            Step::SetArrayLimit { run, most } => Some(set_array_limit(&self.state, run, most)),
+            Step::SetAfter { run, after } => Some(set_after(&self.state, run, after)),
             Step::SetPriority { run, priority } => Some(set_priority(&self.state, run, priority)),
             Step::Leap { ms } => return self.leap(ms.into()),
             Step::Shift { ms } => return self.shift(ms.into()),

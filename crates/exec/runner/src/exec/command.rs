@@ -7,6 +7,7 @@ use std::os::unix::process::CommandExt;
 use std::process::Command;
 
 use model::Gang;
+use model::job::slurm::{JOIN_COMMAND, MAIN_PID};
 use proto::job::ExecCommand;
 use proto::supervisor::Description;
 use rustix::fs::Mode;
@@ -23,6 +24,9 @@ pub(super) fn new(attempt: &Description, wanted: &ExecCommand) -> io::Result<Com
     command.args(words);
 
     command.env_clear().envs(variables(attempt));
+    if wanted.words.starts_with(&JOIN_COMMAND.map(Vec::from)) {
+        command.env(MAIN_PID, attempt.pid.to_string());
+    }
     if wanted.terminal.is_some() && !wanted.term.is_empty() {
         let name =
             if attempt.has_shim { container::shim_variable("TERM") } else { "TERM".to_owned() };

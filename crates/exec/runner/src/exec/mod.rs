@@ -44,7 +44,7 @@ fn run() -> io::Result<Kind> {
     join(&attempt)?;
 
     let mut command = command::new(&attempt, &wanted)?;
-    let (streams, input) =
+    let (streams, mut input) =
         Streams::open(&mut command, wanted.terminal, attempt.user.as_ref().map(|user| user.uid))?;
     let mut child = match command.spawn() {
         Ok(child) => child,
@@ -61,7 +61,8 @@ fn run() -> io::Result<Kind> {
 
     let pid = Pid::from_child(&child);
     std::thread::Builder::new().name("input".to_owned()).spawn(move || {
-        pass_input(daemon, input);
+        pass_input(daemon, &mut input);
+        drop(input);
         let _ = kill_process_group(pid, Signal::HUP);
         std::thread::sleep(HANG_UP_GRACE);
         let _ = kill_process_group(pid, Signal::KILL);
@@ -87,7 +88,7 @@ fn join(attempt: &Description) -> io::Result<()> {
 }
 
 /// Reads one frame, and nothing of the next.
-pub(crate) fn read_frame<M: prost::Message + Default>(daemon: &mut File) -> io::Result<M> {
+pub(crate) fn read_frame<M: prost::Message + Default>(daemon: &mut impl Read) -> io::Result<M> {
     let mut length = [0; 4];
     let mut frame = Vec::new();
     daemon.read_exact(&mut length)?;
@@ -100,8 +101,16 @@ pub(crate) fn send(mut daemon: impl Write, kind: Kind) -> io::Result<()> {
     daemon.flush()
 }
 
-/// Returns when the daemon has closed its side.
-pub(crate) fn pass_input(mut daemon: File, mut input: Input) {
+/// Why no more input comes.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum InputEnd {
+    /// The client has left for good.
+    HungUp,
+    /// The daemon has closed its side.
+    Closed,
+}
+
+pub(crate) fn pass_input(mut daemon: impl Read, input: &mut Input) -> InputEnd {
     let mut decoder = Decoder::<ExecInput>::new();
     let mut buffer = vec![0; 64 << 10];
     while let Ok(length @ 1..) = daemon.read(&mut buffer) {
@@ -110,7 +119,9 @@ pub(crate) fn pass_input(mut daemon: File, mut input: Input) {
             match kind {
                 exec_input::Kind::Stdin(bytes) => input.write(&bytes),
                 exec_input::Kind::Resize(size) => input.resize(size),
+                exec_input::Kind::HangUp(_) => return InputEnd::HungUp,
             }
         }
     }
+    InputEnd::Closed
 }

@@ -11,6 +11,7 @@ mod named_file;
 pub(crate) mod notice;
 mod slurm;
 mod terminal;
+mod terminal_client;
 
 use std::ffi::{OsStr, OsString};
 use std::io::{self, Read};

@@ -3,32 +3,31 @@
 //! A process beside the command passes them on, so the command is the main process as in any other task. Nothing of it
 //! reaches the supervisor, so nothing is stored.
 
-use std::fs::File;
 use std::io;
 use std::os::fd::OwnedFd;
-use std::os::linux::net::SocketAddrExt;
-use std::os::unix::net::{SocketAddr, UnixListener, UnixStream};
 use std::os::unix::process::CommandExt;
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::sync::Arc;
+use std::time::Duration;
 
 use proto::job::ExecCommand;
 use proto::job::exec_output::Kind;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::net::sockopt::socket_peercred;
 use rustix::process::{self, Pid, PidfdFlags, Signal, WaitOptions};
 
-use crate::exec::{Input, Streams, pass_input, read_frame, send};
+use super::terminal_client::Client;
+use crate::exec::{Input, InputEnd, Streams, pass_input, send};
 
-/// How long a task waits for its client.
-const ATTACH_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a task waits for its client to come back, as after a restart of the daemon.
+const RETURN_TIMEOUT: Duration = Duration::from_secs(60);
+/// How often output that waits for the client checks whether the command has ended.
+const END_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a command has between SIGHUP and SIGKILL.
 const HANG_UP_GRACE: Duration = Duration::from_secs(3);
 
 /// Waits at the abstract socket `name`. A shim passes the terminal on, and does not take it as its own.
 pub(super) fn attach(name: &str, command: &mut Command, has_shim: bool) -> io::Result<()> {
-    let mut daemon = File::from(OwnedFd::from(accept(name)?));
-    let ExecCommand { terminal, term, .. } = read_frame(&mut daemon)?;
+    let (client, ExecCommand { terminal, term, .. }) = Client::wait_at(name)?;
     let (streams, input) = Streams::open(command, Some(terminal.unwrap_or_default()), None)?;
     if !term.is_empty() {
         command.env(if has_shim { container::shim_variable("TERM") } else { "TERM".into() }, term);
@@ -39,7 +38,7 @@ pub(super) fn attach(name: &str, command: &mut Command, has_shim: bool) -> io::R
         // It holds the other end of the terminal.
         *command = Command::new("");
         let _ = rustix::thread::set_name(c"task-terminal");
-        let _ = relay(&daemon, streams, input, &main);
+        let _ = relay(&Arc::new(client), streams, input, &main);
         std::process::exit(0);
     }
     container::unblock_signals();
@@ -48,23 +47,6 @@ pub(super) fn attach(name: &str, command: &mut Command, has_shim: bool) -> io::R
         unsafe { command.pre_exec(|| Ok(process::ioctl_tiocsctty(io::stdin())?)) };
     }
     Ok(())
-}
-
-/// Anybody can connect to an abstract socket, but only the node's user counts.
-fn accept(name: &str) -> io::Result<UnixStream> {
-    let listener = UnixListener::bind_addr(&SocketAddr::from_abstract_name(name)?)?;
-    let begun = Instant::now();
-    let own = process::geteuid();
-    while let Some(left) = ATTACH_TIMEOUT.checked_sub(begun.elapsed()) {
-        let left = Timespec::try_from(left).ok();
-        if poll(&mut [PollFd::new(&listener, PollFlags::IN)], left.as_ref()) == Ok(1) {
-            let (stream, _) = listener.accept()?;
-            if socket_peercred(&stream).is_ok_and(|peer| peer.uid == own || peer.uid.is_root()) {
-                return Ok(stream);
-            }
-        }
-    }
-    Err(io::Error::other("its terminal was gone when it started"))
 }
 
 /// Forks a process that is no child of the command, which might wait for it; returns whether this is the new one.
@@ -81,23 +63,45 @@ fn fork_orphan() -> io::Result<bool> {
     }
 }
 
-fn relay(daemon: &File, streams: Streams, input: Input, main: &OwnedFd) -> io::Result<()> {
-    send(daemon, Kind::Opened(0))?;
-    let from_daemon = daemon.try_clone()?;
+fn relay(client: &Arc<Client>, streams: Streams, input: Input, main: &OwnedFd) -> io::Result<()> {
+    // If this fails, the client comes back or is given up.
+    let _ = send(&*client.connection(), Kind::Opened(0));
+    let returning = client.clone();
+    std::thread::Builder::new().name("attach".to_owned()).spawn(move || returning.serve())?;
+
+    let typing = client.clone();
     let to_end = main.try_clone()?;
     std::thread::Builder::new().name("input".to_owned()).spawn(move || {
-        pass_input(from_daemon, input);
+        pass_keys(&typing, input);
         let _ = process::pidfd_send_signal(&to_end, Signal::HUP);
         std::thread::sleep(HANG_UP_GRACE);
         let _ = process::pidfd_send_signal(&to_end, Signal::KILL);
     })?;
-    if streams.copy(main, |kind| send(daemon, kind)).is_err() {
-        // The terminal is closed, which is a hang-up.
-        let grace = Timespec::try_from(HANG_UP_GRACE).ok();
-        let _ = poll(&mut [PollFd::new(main, PollFlags::IN)], grace.as_ref());
-        return Ok(process::pidfd_send_signal(main, Signal::KILL)?);
-    }
+
+    streams.copy(main, |kind| show(client, &kind, main))?;
     // Closing the terminal would hang up on a command that has only closed its streams.
     poll(&mut [PollFd::new(main, PollFlags::IN)], None)?;
-    send(daemon, Kind::ExitCode(0))
+    send(&*client.connection(), Kind::ExitCode(0))
+}
+
+/// Returns when the client has left, or has stayed away for too long.
+fn pass_keys(client: &Client, mut input: Input) {
+    let mut connection = client.connection();
+    while pass_input(&*connection, &mut input) == InputEnd::Closed {
+        let Some(next) = client.next_after(&connection, RETURN_TIMEOUT) else { return };
+        connection = next;
+    }
+}
+
+/// Sends output. While the client is away, this holds it back until the command has ended.
+fn show(client: &Client, output: &Kind, main: &OwnedFd) -> io::Result<()> {
+    loop {
+        let connection = client.connection();
+        let Err(error) = send(&*connection, output.clone()) else { return Ok(()) };
+        let at_once = Timespec::default();
+        if poll(&mut [PollFd::new(main, PollFlags::IN)], Some(&at_once)) == Ok(1) {
+            return Err(error);
+        }
+        client.next_after(&connection, END_CHECK_INTERVAL);
+    }
 }

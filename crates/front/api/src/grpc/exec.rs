@@ -59,11 +59,12 @@ impl Grpc {
         &self,
         request: Request<Streaming<TerminalRequest>>,
     ) -> Result<Response<ResponseStream<TerminalEvent>>, Status> {
+        let is_forwarded = crate::connection::forwarded::is_forwarded(request.extensions());
         let (caller, mut requests) = unpack(request)?;
         let Some(terminal_request::Kind::Start(start)) = first(&mut requests).await?.kind else {
             return Err(not_begun());
         };
-        self.service.at_terminal(&caller, start, requests).await.map_err(refused)
+        self.service.at_terminal(&caller, start, is_forwarded, requests).await.map_err(refused)
     }
 }
 

@@ -1,9 +1,10 @@
-//! Requests that hold a run, release it or change its priority.
+//! Requests that hold a run, release it or change its settings.
 
 use axum::Json;
 use axum::extract::State;
 use json::{
-    HeldRuns, Hold, PrioritySet, Release, ReleasedRuns, SetPriority, SetTimeout, TimeoutSet,
+    HeldRuns, Hold, PrioritySet, Release, ReleasedRuns, SetAfter, SetArrayLimit, SetPriority,
+    SetTimeout, TimeoutSet, UpdatedRun,
 };
 use model::job::Fault;
 use proto::api;
@@ -75,10 +76,7 @@ pub(super) async fn set_priority(
     body: Body<SetPriority>,
 ) -> Result<Json<PrioritySet>, Problem> {
     let SetPriority { priority, reason, actor } = body.validated()?;
-    let Some(priority) = priority else {
-        let fault = Fault { field: "priority".to_owned(), problem: "is missing".to_owned() };
-        return Err(Problem::request_faults(vec![fault]));
-    };
+    let priority = priority.ok_or_else(|| missing("priority"))?;
     let request = api::SetPriorityRequest {
         ids: vec![id.0],
         priority,
@@ -103,10 +101,7 @@ pub(super) async fn set_timeout(
     body: Body<SetTimeout>,
 ) -> Result<Json<TimeoutSet>, Problem> {
     let SetTimeout { timeout_ms, reason, actor } = body.validated()?;
-    let Some(timeout_ms) = timeout_ms else {
-        let fault = Fault { field: "timeout_ms".to_owned(), problem: "is missing".to_owned() };
-        return Err(Problem::request_faults(vec![fault]));
-    };
+    let timeout_ms = timeout_ms.ok_or_else(|| missing("timeout_ms"))?;
     let request = api::SetTimeoutRequest {
         ids: vec![id.0],
         timeout_ms,
@@ -114,4 +109,58 @@ pub(super) async fn set_timeout(
         actor: actor.unwrap_or_default(),
     };
     Ok(Json((&rest.service.set_timeout(&caller, request).await?).into()))
+}
+
+/// Change how many elements of an array run at once
+///
+/// Elements that have started continue, also if they are more than the new limit allows.
+#[utoipa::path(post, path = "/v1/runs/{id}/array-limit", tag = "runs", operation_id = "set_array_limit",
+    params(("id" = String, Path, description = "A run's number, `last`, or a job's name")),
+    request_body = SetArrayLimit,
+    responses((status = 200, description = "The array has the limit", body = UpdatedRun),
+        (status = 409, description = "The run has ended, or is not a single array", body = super::Problem, content_type = "application/problem+json")))]
+pub(super) async fn set_array_limit(
+    State(rest): State<Rest>,
+    caller: Caller,
+    id: Id,
+    body: Body<SetArrayLimit>,
+) -> Result<Json<UpdatedRun>, Problem> {
+    let SetArrayLimit { parallel_max, reason, actor } = body.validated()?;
+    let request = api::SetArrayLimitRequest {
+        id: id.0,
+        parallel_max: parallel_max.ok_or_else(|| missing("parallel_max"))?,
+        reason: reason.unwrap_or_default(),
+        actor: actor.unwrap_or_default(),
+    };
+    Ok(Json((&rest.service.set_array_limit(&caller, request).await?).into()))
+}
+
+/// Change the runs that a run waits for
+///
+/// The run must have one task, of which no element has been placed.
+#[utoipa::path(post, path = "/v1/runs/{id}/after", tag = "runs", operation_id = "set_after",
+    params(("id" = String, Path, description = "A run's number, `last`, or a job's name")),
+    request_body = SetAfter,
+    responses((status = 200, description = "The run has the dependencies", body = UpdatedRun),
+        (status = 409, description = "The run has started, or would wait for itself", body = super::Problem, content_type = "application/problem+json")))]
+pub(super) async fn set_after(
+    State(rest): State<Rest>,
+    caller: Caller,
+    id: Id,
+    body: Body<SetAfter>,
+) -> Result<Json<UpdatedRun>, Problem> {
+    let SetAfter { after, reason, actor } = body.validated()?;
+    let after = after.ok_or_else(|| missing("after"))?;
+    let request = api::SetAfterRequest {
+        id: id.0,
+        after: after.into_iter().map(|one| (&model::After::from(one)).into()).collect(),
+        reason: reason.unwrap_or_default(),
+        actor: actor.unwrap_or_default(),
+    };
+    Ok(Json((&rest.service.set_after(&caller, request).await?).into()))
+}
+
+fn missing(field: &str) -> Problem {
+    let fault = Fault { field: field.to_owned(), problem: "is missing".to_owned() };
+    Problem::request_faults(vec![fault])
 }

@@ -85,7 +85,7 @@ pub(super) struct Period {
     /// Its end; now by default.
     #[param(format = "date-time")]
     until: Option<String>,
-    /// `owner`, the default, `namespace` or `job`.
+    /// `owner`, the default, `namespace`, `job` or `account`.
     by: Option<String>,
 }
 

@@ -128,6 +128,7 @@ async fn at_terminal(
 ) -> Result<(u64, Option<i32>), Failure> {
     super::check(job)?;
     let key = format!("slurm-{}", uuid::Uuid::new_v4());
+    client.discover_other_nodes();
     let mut session = Session::submit(client, job, key).await.map_err(super::with_flags)?;
     let run = session.submitted().run;
     let mut rpc = client.rpc.clone();

@@ -5,7 +5,7 @@ use client::failure::Failure;
 use model::job::alerts::{Alert, AlertKind, AlertTarget};
 use model::job::limits::AFTER_MAX;
 use model::{After, Awaited, Rule, RunId, RunSelector, Selector};
-use proto::api::{GetAlertSettingsRequest, ListSlurmJobsRequest};
+use proto::api::{GetAlertSettingsRequest, ListSlurmJobsRequest, SlurmJob};
 
 use super::flags::JobFlags;
 use crate::command::{Context, call};
@@ -31,7 +31,34 @@ pub(super) async fn after(
     list: &str,
     name: &str,
 ) -> Result<Vec<After>, Failure> {
-    let invalid = |why| Failure::new(format!("--dependency: {why}"));
+    let namesakes =
+        ListSlurmJobsRequest { names: vec![name.to_owned()], ..rows::of_users(context, &[], true) };
+    resolve(client, "--dependency", list, namesakes, u64::MAX).await
+}
+
+/// The same for a job that exists. With `singleton` it waits for the earlier ones of its owner.
+pub(crate) async fn after_update(
+    client: &mut Client,
+    list: &str,
+    job: &SlurmJob,
+) -> Result<Vec<After>, Failure> {
+    let namesakes = ListSlurmJobsRequest {
+        names: vec![job.name.clone()],
+        owners: vec![job.owner.clone()],
+        ..ListSlurmJobsRequest::default()
+    };
+    resolve(client, "Dependency", list, namesakes, job.run).await
+}
+
+/// `singleton` stands for those `namesakes` whose number is below `own_run`.
+async fn resolve(
+    client: &mut Client,
+    flag: &str,
+    list: &str,
+    namesakes: ListSlurmJobsRequest,
+    own_run: u64,
+) -> Result<Vec<After>, Failure> {
+    let invalid = |why| Failure::new(format!("{flag}: {why}"));
     let wanted = dependencies(list).map_err(invalid)?;
     let ids: Vec<_> = wanted.iter().map(|(_, id)| *id).collect();
     let mut after: Vec<After> = Vec::new();
@@ -41,13 +68,9 @@ pub(super) async fn after(
         }
     }
     if list.split(',').any(|one| one == "singleton") {
-        let request = ListSlurmJobsRequest {
-            names: vec![name.to_owned()],
-            ..rows::of_users(context, &[], true)
-        };
         // The earlier ones of a long chain have ended before the later ones start.
-        for job in rows::list(client, request).await?.iter().rev() {
-            if after.len() < AFTER_MAX {
+        for job in rows::list(client, namesakes).await?.iter().rev() {
+            if job.run < own_run && after.len() < AFTER_MAX {
                 let run = RunId(job.run);
                 let end =
                     After { run, rule: Rule::AllDone, or_start: false, awaited: Awaited::Run };

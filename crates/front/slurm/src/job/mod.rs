@@ -4,7 +4,7 @@ pub(crate) mod attended;
 pub(crate) mod export;
 mod flags;
 mod gpu_type;
-mod links;
+pub(crate) mod links;
 pub(crate) mod shape;
 pub(crate) mod tmp;
 pub(crate) mod trial;
@@ -18,7 +18,7 @@ use client::Client;
 use client::failure::Failure;
 pub(crate) use flags::JobFlags;
 use model::job::slurm::{ENVIRONMENT, SlurmJob};
-use model::job::{Fault, TITLE};
+use model::job::{ACCOUNT, Fault, TITLE};
 use model::{Gang, Indices, JobSpec, RawWord, Secret, TaskSpec};
 use proto::api::SubmitRequest;
 use shape::Shape;
@@ -81,7 +81,7 @@ pub(crate) async fn new(
     let tmp_size = flags.tmp.map(amounts::shown_memory);
     let recorded = [
         (TITLE, Some(&name)),
-        ("account", flags.account.as_ref()),
+        (ACCOUNT, flags.account.as_ref()),
         ("qos", flags.qos.as_ref()),
         ("wckey", flags.wckey.as_ref()),
         ("reservation", flags.reservation.as_ref()),

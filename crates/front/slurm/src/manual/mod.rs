@@ -36,6 +36,7 @@ pub(crate) fn of(command: &str) -> &'static Page {
         "scancel" => &queries::SCANCEL,
         "scontrol" => &queries::SCONTROL,
         "sinfo" => &queries::SINFO,
+        "seff" => &queries::SEFF,
         "sshare" => &queries::SSHARE,
         _ => &queries::SACCTMGR,
     }

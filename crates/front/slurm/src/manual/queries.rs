@@ -94,3 +94,9 @@ pub(super) const SACCTMGR: Page = Page {
     refused: &[],
     variables: ("SACCTMGR", &[]),
 };
+
+pub(super) const SEFF: Page = Page {
+    harmless: &["-v,--verbose"],
+    refused: &[&[("-d,--debug", "`sacct -j ID` shows the figures")]],
+    variables: ("SEFF", &[]),
+};

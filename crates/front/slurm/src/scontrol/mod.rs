@@ -17,7 +17,7 @@ use crate::forms::{hosts, ids};
 use crate::squeue::{ENDED_SECONDS, UNKNOWN_JOB};
 use crate::{partitions, rows};
 
-const SUPPORTED: &str = "there are `show job|node|partition|hostnames|hostlist|config`, `hold ID`, `release ID`, `requeue ID`, `update JobId=ID TimeLimit=TIME`, `ping` and `version`";
+const SUPPORTED: &str = "there are `show job|node|partition|hostnames|hostlist|config`, `hold ID`, `release ID`, `requeue ID`, `update JobId=ID TimeLimit=TIME|ArrayTaskThrottle=N|Dependency=LIST`, `ping` and `version`";
 
 #[derive(clap::Args, Debug)]
 #[command(after_help = format!("Of its commands, {SUPPORTED}."))]

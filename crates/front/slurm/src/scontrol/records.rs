@@ -15,7 +15,13 @@ pub(super) fn job(row: Row<'_>, zone: &Zone) -> Vec<String> {
     let field = |letter| value(row, letter, now_ms, zone);
     let array = match element.indices.as_str() {
         "" => String::new(),
-        indices => format!(" ArrayJobId={} ArrayTaskId={indices}", job.run),
+        indices if job.parallel_max == 0 => {
+            format!(" ArrayJobId={} ArrayTaskId={indices}", job.run)
+        }
+        indices => format!(
+            " ArrayJobId={} ArrayTaskId={indices} ArrayTaskThrottle={}",
+            job.run, job.parallel_max
+        ),
     };
     let limit =
         if job.timeout_ms == 0 { "UNLIMITED".to_owned() } else { time::long(job.timeout_ms) };

@@ -32,7 +32,7 @@ pub(crate) struct Flags {
     /// Kill all tasks this long after the first one has ended; 0 for never
     #[arg(short = 'W', long, value_name = "SECONDS")]
     pub(super) wait: Option<u32>,
-    /// Only the job that this is called in
+    /// Start the step in this running job
     #[arg(long, value_name = "ID")]
     pub(super) jobid: Option<String>,
     /// Let the tasks of a step see the job's numbers of tasks and nodes, not those of the step

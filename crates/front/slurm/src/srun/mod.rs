@@ -3,6 +3,7 @@
 mod allocation;
 mod flags;
 mod inside;
+mod join;
 mod link;
 mod order;
 mod outside;
@@ -14,16 +15,23 @@ use std::fs::File;
 use allocation::Allocation;
 use client::failure::Failure;
 pub(crate) use flags::Flags;
+pub(crate) use join::join_job;
 use model::NodeSelection;
 use rustix::fs::Mode;
 
 use crate::command::{GetContext, failed, parse_with_matches, require_this_cluster};
+use crate::forms::ids;
 use crate::job::{attended, shape};
 use crate::{manual, partitions, step};
 
 pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u8, Failure> {
     let job = Allocation::current();
     let mut flags = parse(words, job.as_ref())?;
+    match (&flags.jobid, &job) {
+        (Some(id), Some(job)) => require_current_job(id, job)?,
+        (Some(id), None) => return join::execute(id, flags.pty, words, &context()?).await,
+        (None, _) => {}
+    }
 
     if let Some(path) = flags.input.take_if(|who| !matches!(who.as_str(), "all" | "none")) {
         let file = File::open(&path).map_err(failed(&format!("read `{path}`")))?;
@@ -40,14 +48,9 @@ pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u
         ));
     }
 
-    if let Some(id) = &flags.jobid {
-        require_current_job(id, job.as_ref())?;
-    }
     if job.is_none() && std::env::var_os("SLURM_JOB_ID").is_some_and(|id| !id.is_empty()) {
-        return Err(Failure::new(
-            "`SLURM_JOB_ID` is set, but a step can only be started inside of its job",
-        )
-        .hint("unset it to submit a new job; `windlass exec` enters a running one"));
+        return Err(Failure::new("`SLURM_JOB_ID` is set, but this is not inside of that job")
+            .hint("unset it to submit a new job; `--jobid ID` starts a step in a running one"));
     }
 
     let Some(job) = job else { return outside::execute(flags, context()?).await };
@@ -88,15 +91,17 @@ async fn exclude_unsuitable(
 }
 
 /// Refuses a `--jobid` that does not name the job in which `srun` runs.
-fn require_current_job(id: &str, job: Option<&Allocation>) -> Result<(), Failure> {
-    let variable = |name| job?.variables.get(name).map(String::as_str);
-    if [variable("JOB_ID"), variable("ARRAY_JOB_ID")].contains(&Some(id)) {
+fn require_current_job(id: &str, job: &Allocation) -> Result<(), Failure> {
+    let variable = |name| job.variables.get(name).map_or("", String::as_str);
+    let element = format!("{}_{}", variable("ARRAY_JOB_ID"), variable("ARRAY_TASK_ID"));
+    let wanted = ids::parse(id).map_err(Failure::new)?;
+    let own = [variable("JOB_ID"), variable("ARRAY_JOB_ID"), &element];
+    if own.into_iter().any(|own| ids::parse(own).is_ok_and(|own| own == wanted)) {
         return Ok(());
     }
 
-    let selector = crate::forms::ids::parse(id).map_or(id.to_owned(), |id| id.to_string());
-    Err(Failure::new("--jobid: a step can only be started inside of its job")
-        .hint(format!("`windlass exec '{selector}'` opens a shell there")))
+    Err(Failure::new("--jobid: a job can start steps only in itself")
+        .hint("call `srun --jobid` from outside of any job"))
 }
 
 /// A variable that only repeats the size of the job is no flag: a step that names some of its nodes has their tasks.

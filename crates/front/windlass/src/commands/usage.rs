@@ -19,6 +19,7 @@ of an attempt is known once it has ended. Only runs that are still in the
 history are counted.
 
 By job, runs without a name are grouped by their title, as from `sbatch -J`.
+The account of a run is its label `account`, as from `sbatch -A`.
 
 By owner, a second table shows about how much output, files and history each
 owner stores now.";
@@ -26,8 +27,8 @@ owner stores now.";
 #[derive(clap::Args, Debug)]
 #[command(after_long_help = EXAMPLES)]
 pub(crate) struct Args {
-    /// One row for each `owner`, `namespace` or `job`
-    #[arg(long, value_name = "WHAT", default_value = "owner", value_parser = ["owner", "namespace", "job"])]
+    /// One row for each `owner`, `namespace`, `job` or `account`
+    #[arg(long, value_name = "WHAT", default_value = "owner", value_parser = ["owner", "namespace", "job", "account"])]
     #[arg(hide_possible_values = true)]
     by: String,
     /// Begin this long ago, or at this time in UTC (default: 30 days before the end)
@@ -60,8 +61,10 @@ fn page(report: UsageReport) -> String {
     let by = match report.by.as_str() {
         "namespace" => "NAMESPACE",
         "job" => "JOB",
+        "account" => "ACCOUNT",
         _ => "OWNER",
     };
+    let unnamed = if report.by == "account" { "(no account)" } else { "(no name)" };
     let numbers = ["ATTEMPTS", "CPU HOURS", "USED", "GIB HOURS", "USED", "GPU HOURS"];
     let columns = [(by, Align::Left)].into_iter().chain(numbers.map(|name| (name, Align::Right)));
     let mut table = Table::new(&columns.collect::<Vec<_>>());
@@ -73,7 +76,7 @@ fn page(report: UsageReport) -> String {
             row.memory_hours_used,
             row.gpu_hours_reserved,
         ];
-        let name = if row.name.is_empty() { "(no name)".to_owned() } else { row.name };
+        let name = if row.name.is_empty() { unnamed.to_owned() } else { row.name };
         table.row([name, row.attempts.to_string()].into_iter().chain(hours.map(shown)).collect());
     }
     let [since, until] = [report.since_ms, report.until_ms].map(time::human_utc_ms);

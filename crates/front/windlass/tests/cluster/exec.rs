@@ -108,6 +108,46 @@ fn shells_in_tmux_reach_a_worker_through_a_follower_and_end_with_their_window() 
 }
 
 #[test]
+fn salloc_outlasts_the_daemons_of_its_node_and_of_the_node_that_it_calls() {
+    testkit::needs::programs(&["tmux"]);
+    let harness = Harness::with_lease(2 * testkit::PATIENCE);
+    let a = harness.start_first("a");
+    let mut running = harness.join("x", &a, "worker");
+    let join_token = harness.token(&a, &["--roles", "worker"]);
+    let peer = a.ready["peer"].as_str().unwrap();
+    let api = testkit::unique_addr().to_string();
+    let mut called = harness.start("w", &["join", peer, "--token", &join_token, "--api", &api]);
+    until_ready(&harness, &a, 3);
+    assert!(harness.ask(&a, &["slurm", "link", "links"]).status.success());
+    let token = harness.ask(&a, &["token", "create", "ann", "--role=operator", "--run-as=@node"]);
+    let token = String::from_utf8(token.stdout).unwrap();
+
+    let tmux = Tmux(&harness);
+    tmux.call(&["new-session", "-d", "-x", "100", "-y", "40", "/bin/sh"]);
+    let variables = format!("WINDLASS_NODE={} WINDLASS_TOKEN={}", called.api(), token.trim());
+    tmux.enter(&format!("{variables} links/salloc -w x env PS1=in''side: sh"), "inside:");
+    tmux.enter("kept=1; echo set$kept", "set1");
+
+    for daemon in [&mut running, &mut called] {
+        let api = if daemon.name == "w" { daemon.api() } else { "127.0.0.1:0" }.to_owned();
+        daemon.kill();
+        daemon.replace_daemon(harness.start(daemon.name, &["up", "--api", &api]));
+        // What is typed at the moment of the failure can be lost.
+        let file = harness.path(&format!("{}.typed", daemon.name));
+        until("the shell is back", || {
+            tmux.call(&["send-keys", &format!("echo $kept > {}", file.display()), "Enter"]);
+            std::fs::read_to_string(&file).ok().filter(|text| text == "1\n")
+        });
+    }
+
+    drop(tmux);
+    let ended = until("it has ended", || {
+        harness.json(&a, &["status", "1"]).filter(|it| !it["run"]["ended_at"].is_null())
+    });
+    assert_eq!(ended["run"]["state"], "canceled", "{ended}");
+}
+
+#[test]
 fn steps_at_terminals_outlast_a_daemon_but_not_their_caller() {
     testkit::needs::programs(&["tmux"]);
     let harness = Harness::with_lease(2 * testkit::PATIENCE);

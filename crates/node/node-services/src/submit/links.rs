@@ -12,7 +12,7 @@ use sha2::{Digest, Sha256};
 use node_cluster::read::StateReader;
 
 /// How those of the runs that a job waits for have ended that are no longer in the state.
-pub(super) async fn ended_runs(
+pub(crate) async fn ended_runs(
     view: &View,
     history: &HistoryReader,
     spec: &JobSpec,

@@ -3,7 +3,7 @@
 mod admission;
 mod feasibility;
 pub(crate) mod gpu_slices;
-mod links;
+pub(crate) mod links;
 pub(crate) mod missing_nodes;
 mod payload;
 mod shared_output;
@@ -41,7 +41,7 @@ const PART_BYTES_MAX: usize = 512 << 10;
 /// copies is returned to the system afterwards.
 const TASKS_MANY_MIN: usize = 20_000;
 /// How often a submission looks again at awaited elements that keep ending, before its client has to repeat it.
-const ELEMENT_LOOKUPS_MAX: u32 = 10;
+pub(crate) const ELEMENT_LOOKUPS_MAX: u32 = 10;
 
 /// The answer to a submit.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -42,7 +42,7 @@ pub(super) async fn run(order: ExecOrder, ends: Ends) -> io::Result<()> {
     passed
 }
 
-/// Becomes the terminal that an attempt waits for. It takes only one.
+/// Becomes the terminal that an attempt waits for, or takes that over.
 pub(super) async fn attach(
     attempt: &Description,
     terminal: ExecCommand,
@@ -59,7 +59,7 @@ pub(super) async fn attach(
             Err(_) => return Err(io::Error::other(Refused::NoProcess)),
         }
     }
-    Err(io::Error::other("it does not wait for a terminal: another client is already attached"))
+    Err(io::Error::other("it does not wait for a terminal"))
 }
 
 fn connect(address: &SocketAddr, pid: u32) -> io::Result<net::UnixStream> {

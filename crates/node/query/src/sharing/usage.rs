@@ -24,12 +24,14 @@ pub enum GroupBy {
     Namespace,
     /// The name of a job, or else the title of a run.
     Job,
+    /// The label `account` of a run.
+    Account,
 }
 
 impl GroupBy {
     /// Parses its name; the empty one is `owner`.
     pub fn parse(name: &str) -> Option<GroupBy> {
-        let all = [GroupBy::Owner, GroupBy::Namespace, GroupBy::Job];
+        let all = [GroupBy::Owner, GroupBy::Namespace, GroupBy::Job, GroupBy::Account];
         all.into_iter().find(|by| by.name() == name || name.is_empty())
     }
 
@@ -38,18 +40,18 @@ impl GroupBy {
             GroupBy::Owner => "owner",
             GroupBy::Namespace => "namespace",
             GroupBy::Job => "job",
+            GroupBy::Account => "account",
         }
     }
 
     fn key<'a>(self, job: JobNames<'a>, observer: &Observer) -> Cow<'a, str> {
-        let shows_title = || {
-            !job.title.is_empty()
-                && observer.of_run(job.owner, job.namespace, job.name) >= Sight::Use
-        };
+        let shows_labels = || observer.of_run(job.owner, job.namespace, job.name) >= Sight::Use;
         match self {
             GroupBy::Owner => job.owner.into(),
             GroupBy::Namespace => job.namespace.into(),
-            GroupBy::Job if shows_title() => {
+            GroupBy::Account if shows_labels() => job.account.into(),
+            GroupBy::Account => "".into(),
+            GroupBy::Job if !job.title.is_empty() && shows_labels() => {
                 JobId::new(job.namespace, job.title).to_string().into()
             }
             GroupBy::Job if job.name.is_empty() => "".into(),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model::{Ending, StopCause, TaskState};
+use model::{Ending, Outcome, StopCause, TaskState};
 use proto::api::SlurmElement;
 
 use crate::status::{AttemptStatus, ElementStatus};
@@ -26,6 +26,19 @@ pub(super) fn fill(element: &mut SlurmElement, attempt: &AttemptStatus) {
     element.exceeded_memory = outcome.exceeded_memory();
     element.cpu_us = outcome.cpu_us;
     element.memory_peak_bytes = outcome.memory_peak_bytes;
+    element.memory_total_bytes = total_peak_bytes(outcome);
+}
+
+/// Makes the entry of a gang stand for all of its members.
+pub(super) fn fill_members(element: &mut SlurmElement, attempts: &[&AttemptStatus]) {
+    let outcomes = || attempts.iter().filter_map(|attempt| attempt.outcome.as_ref());
+    element.nodes = attempts.iter().map(|attempt| attempt.node.clone()).collect();
+    element.cpu_us = outcomes().map(|outcome| outcome.cpu_us).fold(0, u64::saturating_add);
+    element.memory_total_bytes = outcomes().map(total_peak_bytes).fold(0, u64::saturating_add);
+}
+
+fn total_peak_bytes(outcome: &Outcome) -> u64 {
+    outcome.memory_peak_bytes.max(outcome.usage.memory_peak_bytes)
 }
 
 /// An entry for each start before the current one, of one element or of the members of a gang together.
@@ -53,7 +66,7 @@ pub(super) fn earlier(members: &[ElementStatus], indices: &str) -> Vec<SlurmElem
             ..SlurmElement::default()
         };
         fill(&mut entry, deciding);
-        entry.nodes = attempts.iter().map(|attempt| attempt.node.clone()).collect();
+        fill_members(&mut entry, attempts);
         if entry.ended_ms == 0 {
             entry.ended_ms = deciding.held_until_ms.max(entry.started_ms);
         }

@@ -1,6 +1,6 @@
 //! What Slurm's commands show of a job, whatever has become of its run.
 
-use model::{ArraySpec, JobSpec, RunId};
+use model::{After, ArraySpec, Awaited, JobSpec, Rule, RunId};
 use proto::api::SlurmJob;
 
 /// The variables of a job of `sbatch` that its fields are made from, without `SLURM_`.
@@ -15,6 +15,13 @@ pub(super) fn describe(run: RunId, spec: &JobSpec) -> SlurmJob {
     };
     let has_script = task.process.slurm.as_ref().is_some_and(|job| !job.script.is_empty());
     let script = if has_script { task.command.first() } else { None };
+
+    let mut variables: Vec<_> =
+        VARIABLES.iter().filter_map(|name| Some(((*name).to_owned(), variable(name)?))).collect();
+    if variable("JOB_DEPENDENCY").is_none() && !spec.graph.after.is_empty() {
+        let all = Vec::from_iter(spec.graph.after.iter().map(dependency));
+        variables.push(("JOB_DEPENDENCY".to_owned(), all.join(",")));
+    }
 
     SlurmJob {
         run: run.0,
@@ -36,11 +43,24 @@ pub(super) fn describe(run: RunId, spec: &JobSpec) -> SlurmJob {
         at_most_once: task.at_most_once,
         constraints: task.nodes.constraints.iter().map(ToString::to_string).collect(),
         tmp: spec.label("tmp").unwrap_or_default().to_owned(),
-        variables: VARIABLES
-            .iter()
-            .filter_map(|name| Some(((*name).to_owned(), variable(name)?)))
-            .collect(),
+        variables: variables.into_iter().collect(),
         ..SlurmJob::default()
+    }
+}
+
+/// A dependency as `sbatch` takes it.
+fn dependency(after: &After) -> String {
+    let kind = match after.rule {
+        _ if after.or_start => "after",
+        Rule::AllSuccess if after.awaited == Awaited::SameIndex => "aftercorr",
+        Rule::AllSuccess => "afterok",
+        Rule::AllFailed => "afternotok",
+        Rule::AllDone => "afterany",
+        other => other.name(),
+    };
+    match after.awaited.index() {
+        Some(index) => format!("{kind}:{}_{index}", after.run),
+        None => format!("{kind}:{}", after.run),
     }
 }
 

@@ -205,7 +205,7 @@ impl Listing {
             if let Some(attempt) = deciding {
                 fill(&mut whole, attempt);
             }
-            whole.nodes = attempts.iter().map(|attempt| attempt.node.clone()).collect();
+            attempts::fill_members(&mut whole, &attempts);
 
             // The end of the run is recorded later if the control nodes were unreachable.
             let ends_ms =

@@ -299,12 +299,17 @@ fn outside_queue(context: &Context<'_>, run: &Run, task: TaskPosition, chosen: u
     let most = spec.indices().parallel_max();
     if run.tasks[task as usize].parallel_left(most) <= chosen {
         let flag = if spec.each_node.is_some() { "--parallel" } else { "--array …%MAX" };
+        let change = if spec.process.slurm.is_some() {
+            format!("one of them ends; or `scontrol update JobId={id} ArrayTaskThrottle=N`")
+        } else {
+            format!("one of them ends; or submit it again with a higher limit (`{flag}`)")
+        };
         reasons.push(Reason::new(
             ReasonCode::ArrayLimit,
             format!(
                 "the array runs at most {most} of its elements at once, and has that many on nodes"
             ),
-            format!("one of them ends; or submit it again with a higher limit (`{flag}`)"),
+            change,
         ));
     }
     reasons

@@ -41,6 +41,8 @@ pub struct JobNames<'a> {
     pub name: &'a str,
     /// The title of a run without a name; otherwise empty.
     pub title: &'a str,
+    /// Its account; empty if it has none.
+    pub account: &'a str,
 }
 
 impl<'a> JobNames<'a> {
@@ -51,8 +53,11 @@ impl<'a> JobNames<'a> {
         name: &'a str,
         labels: &'a [(String, String)],
     ) -> JobNames<'a> {
-        let title = labels.iter().find(|(key, _)| name.is_empty() && key == model::job::TITLE);
-        JobNames { owner, namespace, name, title: title.map_or("", |(_, title)| title.as_str()) }
+        let label = |wanted: &str| {
+            labels.iter().find(|(key, _)| key == wanted).map_or("", |(_, value)| value.as_str())
+        };
+        let title = if name.is_empty() { label(model::job::TITLE) } else { "" };
+        JobNames { owner, namespace, name, title, account: label(model::job::ACCOUNT) }
     }
 }
 
@@ -134,6 +139,7 @@ pub(super) fn pack(sums: &[RunSum<'_>]) -> Vec<u8> {
             names.text(sum.job.namespace);
             names.text(sum.job.name);
             names.text(sum.job.title);
+            names.text(sum.job.account);
         }
         rows.push(sum.to_columns(position));
     }
@@ -167,6 +173,7 @@ pub(crate) fn decode(raw: &[u8]) -> Option<Vec<RunSum<'_>>> {
             namespace: names.str()?,
             name: names.str()?,
             title: names.str()?,
+            account: names.str()?,
         });
     }
 

@@ -25,7 +25,7 @@ use crate::{Error, History, RunFilter, Selection};
 
 const DIR: &str = "sums";
 /// Part of each file's name. Raise it when the format or the meaning of a sum changes.
-const VERSION: u32 = 2;
+const VERSION: u32 = 3;
 /// The sums take what the parts leave of the disk limit, but at least this much of it.
 const ROOM_PERCENT_MIN: u64 = 5;
 

@@ -123,3 +123,54 @@ fn a_submission_has_to_know_of_every_failure_before_it() {
     cluster.apply(Kind::SubmitJob(submit));
     assert_eq!((cluster.queued(2), cluster.given_up), (vec![0], vec![1]));
 }
+
+fn set_after(run: u64, after: &[(u64, Awaited)]) -> Kind {
+    let job = proto::decode_job(&submission("0", after).job).unwrap();
+    let after = job.graph.after.iter().map(Into::into).collect();
+    Kind::SetAfter(record::SetAfter { run, after, ..Default::default() })
+}
+
+#[test]
+fn a_queued_run_can_be_made_to_wait_for_a_later_one_and_be_freed_again() {
+    let mut cluster = Cluster::new("0-1");
+    cluster.apply(Kind::SubmitJob(submission("0-1", &[])));
+    assert_eq!(cluster.apply(set_after(1, &[(2, Awaited::Run)])), Answer::Done);
+    assert!(cluster.queued(1).is_empty());
+    assert_eq!(cluster.apply(set_after(1, &[])), Answer::Done);
+    assert_eq!(cluster.queued(1), [0, 1]);
+
+    cluster.apply(set_after(1, &[(2, Awaited::SameIndex)]));
+    cluster.end(2, 1, true);
+    assert_eq!(cluster.queued(1), [1]);
+    cluster.end(2, 0, false);
+    assert_eq!(cluster.given_up, [0]);
+}
+
+#[test]
+fn dependencies_stay_if_new_ones_make_a_circle_or_come_too_late() {
+    let mut cluster = Cluster::new("0-1");
+    cluster.apply(Kind::SubmitJob(submission("0", &[(1, Awaited::Run)])));
+    cluster.apply(Kind::SubmitJob(submission("0", &[(2, Awaited::Run)])));
+    let is_refused = |answer| matches!(answer, Answer::Refused(_));
+    for other in [1, 3, 4] {
+        assert!(is_refused(cluster.apply(set_after(1, &[(other, Awaited::Run)]))), "{other}");
+    }
+    assert_eq!(cluster.queued(1), [0, 1]);
+
+    cluster.apply(Kind::SubmitJob(submission("0", &[])));
+    cluster.apply(crate::steps::place(&cluster.state, 0, 0, 1, false, false).unwrap());
+    assert!(is_refused(cluster.apply(set_after(1, &[(4, Awaited::Run)]))));
+}
+
+#[test]
+fn a_lower_limit_holds_back_the_rest_of_an_array_until_it_is_raised() {
+    let limit = |most| crate::steps::set_array_limit(&State::new(), 0, most);
+    let mut cluster = Cluster::new("0-9");
+    cluster.apply(crate::steps::place(&cluster.state, 0, 0, 3, false, false).unwrap());
+
+    let applied = execute(&mut cluster.state, limit(2));
+    assert!(applied.events.iter().any(|event| matches!(event, Event::Withdraw { .. })));
+    assert_eq!(restored(&cluster.state, 64).queue().len(), 0);
+    cluster.apply(limit(4));
+    assert_eq!(cluster.state.queue().len(), 1);
+}

@@ -1,13 +1,14 @@
-//! The calls that hold runs, release them and change their priority or timeout.
+//! The calls that hold runs, release them and change their settings.
 
 use std::collections::BTreeSet;
 
-use model::{ReasonCode, Role};
+use model::{JobGraph, ReasonCode, Role};
 use node_services::Refused;
 use proto::api::*;
 
 use crate::auth::caller::Caller;
 use crate::calls::Service;
+use crate::reply::refusal::invalid;
 
 impl Service {
     pub(crate) async fn hold_runs(
@@ -102,6 +103,42 @@ impl Service {
             warnings.extend(self.old_timeout_warning(*run).await);
         }
         Ok(SetTimeoutResponse { runs, warnings, other_owners })
+    }
+
+    pub(crate) async fn set_array_limit(
+        &self,
+        caller: &Caller,
+        request: SetArrayLimitRequest,
+    ) -> Result<UpdatedRun, Refused> {
+        let SetArrayLimitRequest { id, parallel_max, reason, actor } = request;
+        let caller = &caller.acting_as(&actor);
+        caller.require_submitter_or_slurm_job("change the limit of an array")?;
+        let cause = caller.cause(&actor, reason)?;
+        let id = self.locate_own(caller, &id, "change the limit of another user's array").await?;
+        let other_owners = self.other_owners(caller, std::slice::from_ref(&id)).await?;
+
+        let handle = self.handle_for(caller);
+        let run = handle.run_control().set_array_limit(&id, parallel_max, cause).await?;
+        Ok(UpdatedRun { run: run.0, other_owners })
+    }
+
+    pub(crate) async fn set_after(
+        &self,
+        caller: &Caller,
+        request: SetAfterRequest,
+    ) -> Result<UpdatedRun, Refused> {
+        let SetAfterRequest { id, after, reason, actor } = request;
+        let caller = &caller.acting_as(&actor);
+        caller.require_submitter_or_slurm_job("change the dependencies of a run")?;
+        let cause = caller.cause(&actor, reason)?;
+        let id =
+            self.locate_own(caller, &id, "change the dependencies of another user's run").await?;
+        let other_owners = self.other_owners(caller, std::slice::from_ref(&id)).await?;
+
+        let links = proto::job::JobGraph { after, ..Default::default() };
+        let after = JobGraph::try_from(links).map_err(invalid)?.after;
+        let run = self.handle_for(caller).run_control().set_after(&id, after, cause).await?;
+        Ok(UpdatedRun { run: run.0, other_owners })
     }
 
     /// Returns a warning if `run`, whose timeout was just changed, has attempts on nodes that do not respond.

@@ -3,7 +3,7 @@
 use rustix::process::Signal;
 
 use crate::jobs::{done, refused};
-use crate::node::{Home, Node, runs, until};
+use crate::node::{Home, Node};
 use crate::terminal::{CTRL_C, Terminal};
 
 fn start(node: &Node, flags: &str, command: &[&str]) -> Terminal {
@@ -86,17 +86,20 @@ fn it_needs_no_right_to_exec_and_ends_with_its_token() {
 }
 
 #[test]
-fn it_ends_without_its_daemon_and_never_runs_again() {
-    let node = Home::new().up();
-    let terminal =
-        start(&node, "", &["sh", "-c", "echo $$ > pid; echo in$((1+1)); exec sleep 600"]);
-    terminal.until_shown("in2", 1);
-    let pid = std::fs::read_to_string(node.home().path().join("pid")).unwrap();
-    let home = node.crash();
-    assert_ne!(terminal.ended().0, Some(0));
-    until(|| (!runs(pid.trim().parse().unwrap())).then_some(()));
-    let node = home.up();
-    until_state(&node, "1", "failed");
+fn it_outlasts_a_restart_of_its_daemon_and_never_runs_again() {
+    let node = Home::new().up_at(testkit::unique_addr());
+    let addr = node.api().parse().unwrap();
+    let mut terminal = start(&node, "", &["sh"]);
+    terminal.press_until_shown("kept=1; echo in$((kept+1))\n", "in2");
+
+    let node = node.crash().up_at(addr);
+    terminal.press_until_shown("echo crashed$((kept+1))\n", "crashed2");
+    node.signal(Signal::TERM);
+    let node = node.into_home().up_at(addr);
+    terminal.press_until_shown("echo stopped$((kept+1))\n", "stopped2");
+
+    terminal.press("exit 3\n");
+    assert_eq!(terminal.ended().0, Some(3));
     refused(node.windlass(&["rerun", "1"]), "windlass run -it");
 }
 

@@ -8,6 +8,7 @@ mod rights;
 mod sbatch;
 mod signals;
 mod srun;
+mod update;
 
 use std::ops::Deref;
 use std::process::Command;

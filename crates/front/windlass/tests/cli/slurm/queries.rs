@@ -252,3 +252,20 @@ fn usage_by_job_has_a_row_for_each_name() {
     rows.sort();
     assert_eq!(rows, [r#""a test" 1"#, r#""train" 2"#]);
 }
+
+#[test]
+fn seff_and_usage_by_account_report_on_ended_jobs() {
+    let site = Site::new();
+    site.out("sbatch -Q -W -A grant -c 2 --mem 1G -a 1-2 --wrap true; sbatch -Q -W --wrap true");
+    let report = site.out("seff 1_2");
+    let head = "Job ID: 3\nArray Job ID: 1_2\nCluster: windlass\nUser/Group: ann/ann\n";
+    assert!(report.starts_with(head) && report.ends_with("% of 1.00 GB\n"), "{report}");
+    assert_eq!(site.out("seff 1 | grep -c 'State: COMPLETED (exit code 0)'"), "2\n");
+    assert_eq!(site.sh("seff 99").0.status.code(), Some(2));
+
+    let usage = site.windlass(&["usage", "--by", "account", "--json"]).json();
+    let rows = usage["rows"].as_array().unwrap().iter();
+    let mut rows = Vec::from_iter(rows.map(|row| format!("{} {}", row["name"], row["attempts"])));
+    rows.sort();
+    assert_eq!(rows, [r#""grant" 2"#, "null 1"]);
+}

@@ -133,3 +133,32 @@ fn a_step_obeys_its_constraint_its_patience_and_preserve_env() {
     ");
     refused(site.sh("SLURM_JOB_ID=1 srun true"), "`SLURM_JOB_ID` is set");
 }
+
+#[test]
+fn a_step_from_outside_shares_the_cpus_of_its_job() {
+    let site = Site::new();
+    let script = "until test -e go; do sleep 0.05; done";
+    site.out(&format!("sbatch -Q -a 5-6 -n2 --wrap '{script}'; sbatch -Q -H --wrap true"));
+    site.until("squeue -h -t R -o %i | sort | xargs", "1_5 1_6\n");
+
+    let step = "sh -c 'echo $SLURM_JOB_ID.$SLURM_PROCID ${PWD##*/} $(cat)'";
+    let shown = site.out(&format!("mkdir sub; cd sub; echo in | srun --jobid 1_6 {step} | sort"));
+    assert_eq!(shown, "3.0 sub in\n3.1 sub in\n");
+    assert_eq!(site.sh("srun --jobid=2 -n1 sh -c 'exit 7'").0.status.code(), Some(7));
+
+    let holds = format!("srun --jobid 2 sh -c 'touch held; {script}'");
+    let mut holder = site.shell(&holds).spawn().unwrap();
+    site.until("ls held", "held\n");
+    assert_eq!(site.out("srun --jobid 2 --overlap -n1 echo beside"), "beside\n");
+    for (flags, why) in [
+        ("--jobid 2 --immediate=1", "nodes are busy"),
+        ("--jobid 2 -n3", "More processors"),
+        ("--jobid 1", "it is an array"),
+        ("--jobid 4", "pending"),
+        ("--jobid 9", "Invalid job id"),
+    ] {
+        crate::jobs::refused(site.sh(&format!("srun {flags} true")), why);
+    }
+    site.out("touch go");
+    holder.wait().unwrap();
+}

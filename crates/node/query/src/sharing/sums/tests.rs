@@ -67,7 +67,10 @@ impl Random {
             owner: format!("owner-{}", self.below(3)),
             namespace: format!("team-{}", self.below(2)),
             name: "j".repeat(self.below(3) as usize),
-            labels: vec![(model::job::TITLE.to_owned(), format!("title {}", run.0 % 3))],
+            labels: vec![
+                (model::job::TITLE.to_owned(), format!("title {}", run.0 % 3)),
+                (model::job::ACCOUNT.to_owned(), format!("grant {}", run.0 % 4)),
+            ],
             tasks: vec![self.task(), self.task()],
             ..JobSpec::default()
         };
@@ -106,7 +109,7 @@ fn reports(history: &History, seed: u64) -> Vec<UsageRow> {
     let length_ms = 5 * MINUTE_MS + random.ms(120);
 
     let mut rows = Vec::new();
-    for by in [GroupBy::Owner, GroupBy::Namespace, GroupBy::Job] {
+    for by in [GroupBy::Owner, GroupBy::Namespace, GroupBy::Job, GroupBy::Account] {
         let mut report = usage(
             &view,
             history,

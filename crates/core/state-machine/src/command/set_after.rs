@@ -1,0 +1,111 @@
+//! `SetAfter`: replaces the runs that a run waits for.
+//!
+//! The run goes back to where a new one begins: all its elements are blocked, and its timeouts count from when
+//! they are queued again. So it is a graph from then on, even if it no longer waits for anything.
+
+use std::sync::Arc;
+
+use model::{After, JobGraph, RunId, Topology};
+use proto::record::SetAfter;
+
+use crate::answer::{Answer, Refusal};
+use crate::change::{Action, Change};
+use crate::context::Context;
+use crate::graph::{admission, elements};
+use crate::run::{GraphRun, Run};
+use crate::state::State;
+use crate::timers;
+
+/// How many of the awaited runs the audit log names.
+const NAMED_MAX: usize = 10;
+
+pub(crate) fn apply(
+    state: &mut State,
+    context: &mut Context,
+    set: &SetAfter,
+) -> Result<Answer, Refusal> {
+    let id = RunId(set.run);
+    let links = proto::job::JobGraph { after: set.after.clone(), ..Default::default() };
+    let after = JobGraph::try_from(links)?.after;
+    let old = state.run(id).ok_or(Refusal::UnknownRun { run: id })?;
+    check(state, id, &old, &after)?;
+
+    let on = format!("{id} to {}", describe(&after));
+    let mut new = blocked_again(&old, after)?;
+    admission::note_after(state, &mut new, &set.ended)?;
+    elements::note_broken(state, &mut new, &set.broken)?;
+    replace(state, context, id, &old, new);
+
+    let because = set.because.clone().unwrap_or_default();
+    context.record_change(Change::new(Action::SetAfter, on, &because, set.from.as_ref()));
+    Ok(Answer::Done)
+}
+
+fn check(state: &State, id: RunId, run: &Run, after: &[After]) -> Result<(), Refusal> {
+    let refuse = |why: String| Err(Refusal::NotNow(why));
+    let is_plain = matches!(&run.spec.tasks[..], [task] if task.each_node.is_none() && task.graph.approval.is_none());
+    if !is_plain || run.spec.graph.in_order || !run.spec.graph.locks.is_empty() {
+        return refuse(format!(
+            "run {id} has several tasks, an approval or `each_node`, or takes turns with other runs"
+        ));
+    }
+
+    let task = &run.tasks[0];
+    if run.started_us > 0 || !task.live.is_empty() || !task.retry_state.is_empty() {
+        return refuse(format!("run {id} has already been given to a node"));
+    }
+
+    if admission::depends_on(state, after, id) {
+        return refuse(format!("circular dependency: run {id} would wait for itself"));
+    }
+    Ok(())
+}
+
+fn blocked_again(old: &Run, after: Vec<After>) -> Result<Run, Refusal> {
+    let mut run = old.clone();
+    Arc::make_mut(&mut run.spec).set_after(after);
+    let topology = Topology::new(&run.spec).map_err(|_| proto::InvalidField("tasks"))?;
+    let depth = old.graph.as_ref().map_or(0, |graph| graph.depth);
+    run.graph = Some(Box::new(GraphRun { depth, ..GraphRun::new(topology) }));
+
+    let task = &mut run.tasks[0];
+    for range in std::mem::take(&mut task.queued).ranges() {
+        task.blocked.insert_range(range);
+    }
+    task.ready_ms = None;
+    task.queued_later.clear();
+    run.recount();
+    Ok(run)
+}
+
+/// Puts the new run in the place of the old one, in the state and in all that is derived from it.
+fn replace(state: &mut State, context: &mut Context, id: RunId, old: &Run, new: Run) {
+    // Only a decoded run can leave the queue.
+    state.run_mut(id);
+    state.remove_from_queue(id);
+    state.waiting -= old.tasks[0].waiting();
+
+    for timer in timers::of_run(state.level, id, old) {
+        state.timers.clear(&timer);
+    }
+    for timer in timers::of_run(state.level, id, &new) {
+        if timer.at_ms() > context.now_ms {
+            state.timers.set(timer);
+        }
+    }
+
+    state.graphs.remove(id, old);
+    state.graphs.insert(id, &new);
+    state.runs.replace(id, new);
+    state.runs.measure_again(id);
+    context.unsettled.insert(id);
+}
+
+fn describe(after: &[After]) -> String {
+    let named = Vec::from_iter(after.iter().take(NAMED_MAX).map(After::describe)).join(", ");
+    match after.len() {
+        0 => "none".to_owned(),
+        1..=NAMED_MAX => named,
+        all => format!("{named} and {} more", all - NAMED_MAX),
+    }
+}
