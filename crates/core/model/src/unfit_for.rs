@@ -56,7 +56,7 @@ impl UnfitFor {
     pub fn includes(&self, task: &TaskSpec) -> bool {
         match self {
             Self::Nothing | Self::Gpu(_) => false,
-            Self::MissingDirectory { .. } if has_no_choice(task) => false,
+            Self::MissingDirectory { .. } if task.is_pinned() => false,
             Self::Directory(_) | Self::MissingDirectory { .. } => {
                 paths_on_node(task).any(|path| self.covers(path))
             }
@@ -113,12 +113,6 @@ impl fmt::Display for UnfitFor {
             Self::AllWork => f.write_str("all_work"),
         }
     }
-}
-
-/// Whether a task has to run on each of certain nodes.
-fn has_no_choice(task: &TaskSpec) -> bool {
-    let named = task.nodes.names.len() as u64;
-    task.each_node.is_some() || (1..=task.at_once()).contains(&named)
 }
 
 /// The paths that the node has to open to start a task. What its command opens later is not known.

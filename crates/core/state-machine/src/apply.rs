@@ -124,7 +124,7 @@ impl State {
             Some(Kind::Recover(recover)) => command::recover::begin(self, context, recover),
             Some(Kind::EndRecovery(end)) => command::recover::end(self, context, end),
             Some(Kind::DrainNode(drain)) => drain_node::drain(self, context, drain, Ask::All),
-            Some(Kind::PlanDrain(plan)) => crate::planned_drain::plan(self, context, plan),
+            Some(Kind::PlanDrain(plan)) => command::plan_drain::apply(self, context, plan),
             Some(Kind::DrainGpu(drain)) => command::drain_gpu::apply(self, context, drain),
             Some(Kind::ResumeNode(resume)) => drain_node::resume(self, context, resume),
             Some(Kind::RemoveNode(remove)) => command::remove_node::apply(self, context, remove),

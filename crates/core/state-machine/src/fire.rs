@@ -10,7 +10,7 @@ use crate::end;
 use crate::state::State;
 use crate::termination::{self, Termination};
 use crate::timers::{TaskTimer, Timer};
-use crate::{command, each_node, pending_timeout, planned_drain};
+use crate::{command, each_node, pending_timeout};
 
 /// The maximum number of timers that one batch fires; the rest are left to the next batch.
 const TIMERS_MAX: usize = 1024;
@@ -26,7 +26,7 @@ pub(crate) fn due(state: &mut State, context: &mut Context) {
             Timer::Token { id, .. } => command::token::expire(state, context, &id),
             Timer::JoinToken { id, .. } => state.members.remove_token(id),
             Timer::Drain { node, .. } => drain::stop(state, context, node),
-            Timer::PlannedDrain { node, .. } => planned_drain::begin(state, context, node),
+            Timer::PlannedDrain { node, .. } => command::plan_drain::begin(state, context, node),
             Timer::Reboot { node, .. } => _ = context.reboots_to_review.insert(node),
             Timer::Task { run, task, purpose, .. } => match purpose {
                 TaskTimer::Retry => retry(state, run, task, &ordinals),

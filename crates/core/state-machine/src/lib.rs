@@ -80,9 +80,8 @@ pub use jobs::{
 pub use kept_runs::{KeptRun, KeptRuns};
 pub use locks::Locks;
 pub use members::{JoinToken, Member, Members};
-pub use node::{Assigned, Condition, Drain, Loan, Node, Reboot};
+pub use node::{Assigned, Condition, Drain, Loan, Node, PlannedDrain, Reboot};
 pub use node_names::ElementNodes;
-pub use planned_drain::PlannedDrain;
 pub use pools::{Failures, Machine, Pool, Pools};
 pub use queue::{Queue, Shape};
 pub use record::{DecodeError, decode, decode_up_to, encode};

@@ -16,7 +16,6 @@ use proto::foreign::{Cloud, Remote, Takes};
 
 use crate::context::Context;
 use crate::extensions::Extensions;
-use crate::planned_drain::PlannedDrain;
 
 /// A node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -192,6 +191,17 @@ impl Drain {
         let colon = if reason.is_empty() { "" } else { ": " };
         Cause::new(Actor::Drain, format!("node {node} is drained by {actor}{colon}{reason}"))
     }
+}
+
+/// A drain that has not begun.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PlannedDrain {
+    /// Who planned it, and why.
+    pub because: Cause,
+    /// When it begins, Unix milliseconds.
+    pub at_ms: u64,
+    /// The time from then until its deadline, in milliseconds; `None` if there is none.
+    pub wait_ms: Option<u64>,
 }
 
 /// The progress of a reboot that a task performs on a node. The node has this record from the

@@ -3,32 +3,16 @@
 //! The exact timeout is a part of a task's shape only while some drain is planned. With every timeout in the
 //! shapes, a plan would cost as much as there are timeouts in the queue.
 
-use model::{Cause, NodeId, RunId, TaskPosition, TaskSpec};
-use proto::record::{DrainNode, PlanDrain};
+use model::{NodeId, RunId, TaskPosition, TaskSpec};
+use proto::record::PlanDrain;
 
-use crate::answer::{Answer, Refusal};
-use crate::change::{Action, Change};
-use crate::command::drain_node;
-use crate::context::Context;
-use crate::drain::Ask;
-use crate::node::Node;
+use crate::node::{Node, PlannedDrain};
 use crate::queue::{NO_TIMEOUT, Shape, timeout_ms};
 use crate::state::State;
 use crate::timers::Timer;
 
 /// A task without a timeout is taken to need this many times as long as its last attempts.
 const GUESS_FACTOR: u64 = 2;
-
-/// A drain that has not begun.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PlannedDrain {
-    /// Who planned it, and why.
-    pub because: Cause,
-    /// When it begins, Unix milliseconds.
-    pub at_ms: u64,
-    /// The time from then until its deadline, in milliseconds; `None` if there is none.
-    pub wait_ms: Option<u64>,
-}
 
 impl From<PlanDrain> for PlannedDrain {
     fn from(plan: PlanDrain) -> PlannedDrain {
@@ -114,29 +98,4 @@ impl State {
         }
         former
     }
-}
-
-/// Applies `PlanDrain`.
-pub(crate) fn plan(
-    state: &mut State,
-    context: &mut Context,
-    plan: &PlanDrain,
-) -> Result<Answer, Refusal> {
-    let node = NodeId::from_bytes(&plan.node_id).ok_or(proto::InvalidField("node_id"))?;
-    let name = state.node(node).ok_or(Refusal::UnknownNode { node })?.name.clone();
-    state.set_planned_drain(node, Some(plan.clone().into()));
-
-    let because = plan.because.clone().unwrap_or_default();
-    context.record_change(Change::new(Action::PlanDrain, name, &because, plan.from.as_ref()));
-    Ok(Answer::Done)
-}
-
-/// Begins the planned drain of a node, whose time has come.
-pub(crate) fn begin(state: &mut State, context: &mut Context, node: NodeId) {
-    let Some(PlannedDrain { because, wait_ms, .. }) = state.set_planned_drain(node, None) else {
-        return;
-    };
-    let because = Some(because.into());
-    let drain = DrainNode { node_id: node.to_bytes(), wait_ms, because, ..DrainNode::default() };
-    drain_node::drain(state, context, &drain, Ask::All).expect("the node had a planned drain");
 }

@@ -209,7 +209,8 @@ impl Queue {
 
     /// Whether a queued task may run on a node that is drained.
     pub fn has_task_for_drained_nodes(&self) -> bool {
-        self.shapes.keys().any(|shape| crate::Demand::of(shape).allows_drained())
+        let mut requirements = self.shapes.keys().filter_map(|shape| shape.requirements.as_ref());
+        requirements.any(|requirements| requirements.nodes.allow_drained)
     }
 
     /// The number of queued tasks.

@@ -31,6 +31,7 @@ pub mod moves;
 pub mod named_secrets;
 pub mod nodes;
 pub mod outages;
+mod partial_drains;
 pub mod parts;
 pub mod pools;
 pub mod processors;

@@ -4,14 +4,13 @@
 //! fact that the state machine cannot know: a connected node is alive, so an operator cannot declare it
 //! dead. A live worker can only be cut off, which waits for its lease to expire.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use model::{Cause, Hinted, LEASE_MARGIN_MS, Missing, NodeId, Refused};
-use proto::api::{DrainGpuRequest, NodeStatus, PlanDrainRequest, ResumeNodeResponse};
+use proto::api::{NodeStatus, ResumeNodeResponse};
 use proto::record::command::Kind;
-use proto::record::{DrainGpu, DrainNode, PlanDrain, RemoveNode, ResumeNode};
+use proto::record::{DrainNode, RemoveNode, ResumeNode};
 use query::View;
 use state_machine::Answer;
 use tokio::time::Instant;
@@ -30,7 +29,7 @@ const HANDOVER_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often the handover is checked.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The longest drain deadline. For a longer one, the deadline is omitted.
-const WAIT_MAX: Duration = Duration::from_secs(366 * 24 * 3600);
+pub(crate) const WAIT_MAX: Duration = Duration::from_secs(366 * 24 * 3600);
 
 /// Takes nodes out of service, and back into it.
 #[derive(Clone, Copy)]
@@ -110,78 +109,6 @@ impl Maintenance<'_> {
             }
         };
         tokio::time::timeout_at(until, handover).await.is_ok()
-    }
-
-    /// Plans a drain for `at_ms`, or for `delay_ms` from now if that is 0.
-    pub async fn plan_drain(
-        &self,
-        request: &PlanDrainRequest,
-        because: Cause,
-    ) -> Result<NodeStatus, Refused> {
-        check_lengths(&because)?;
-        check_wait(request.wait_ms)?;
-        let view = self.state.view().await?;
-        let node = find_worker(&view, &request.id)?.id;
-
-        let now_ms = system::now_ms();
-        let at_ms = match (request.at_ms, request.delay_ms) {
-            (0, delay_ms) => now_ms.saturating_add(delay_ms),
-            (at_ms, 0) => at_ms,
-            _ => return Err(Refused::invalid("delay_ms: cannot be given together with a time")),
-        };
-        if at_ms <= now_ms || u128::from(at_ms - now_ms) > WAIT_MAX.as_millis() {
-            return Err(Refused::Invalid(Hinted::new(
-                "the drain has to begin in the future, and within a year",
-                "a time without a zone is in UTC; to drain the node now, give no time",
-            )));
-        }
-
-        let plan = PlanDrain {
-            node_id: node.to_bytes(),
-            at_ms,
-            wait_ms: request.wait_ms,
-            because: Some(because.into()),
-            from: self.committer.source(),
-        };
-        self.commit_change(Kind::PlanDrain(plan), node).await
-    }
-
-    /// Drains one GPU of a node, or returns it to service.
-    pub async fn drain_gpu(
-        &self,
-        request: &DrainGpuRequest,
-        because: Cause,
-    ) -> Result<NodeStatus, Refused> {
-        check_lengths(&because)?;
-        let view = self.state.view().await?;
-        let node = find_worker(&view, &request.id)?;
-
-        // A GPU that is missing may come back, and should then stay out.
-        let numbers = node.reported_gpus().usable_for(0).chain(node.missing_gpus.iter());
-        let drained = node.drained_gpus.keys().copied();
-        let numbers = BTreeSet::from_iter(numbers.map(|at| at as u32).chain(drained));
-        if !numbers.contains(&request.gpu) {
-            let numbers = Vec::from_iter(numbers.iter().map(u32::to_string));
-            let has = if numbers.is_empty() { "none".to_owned() } else { numbers.join(", ") };
-            let (name, gpu) = (&node.name, request.gpu);
-            return Err(Refused::invalid(format!("node `{name}` has no GPU {gpu}; it has {has}")));
-        }
-
-        let drain = DrainGpu {
-            node_id: node.id.to_bytes(),
-            gpu: request.gpu,
-            resumes: request.resume,
-            because: Some(because.into()),
-            from: self.committer.source(),
-        };
-        self.commit_change(Kind::DrainGpu(drain), node.id).await
-    }
-
-    async fn commit_change(&self, command: Kind, node: NodeId) -> Result<NodeStatus, Refused> {
-        match self.committer.commit(command).await? {
-            Answer::Done => self.node_status(node).await,
-            other => Err(unexpected(other)),
-        }
     }
 
     /// Returns a node to service, and cancels its planned drain.
@@ -367,7 +294,7 @@ impl Maintenance<'_> {
     }
 
     /// The status of a node after the commit.
-    async fn node_status(&self, node: NodeId) -> Result<NodeStatus, Refused> {
+    pub(crate) async fn node_status(&self, node: NodeId) -> Result<NodeStatus, Refused> {
         let gone =
             || Refused::not_found(Missing::Node, format!("there is no node `{node}` any more"));
         let nodes = self.nodes().list().await?;
@@ -445,7 +372,7 @@ fn removal_conflict(view: &View, node: &NodeStatus, force: bool) -> Option<Refus
     None
 }
 
-fn check_wait(wait_ms: Option<u64>) -> Result<(), Refused> {
+pub(crate) fn check_wait(wait_ms: Option<u64>) -> Result<(), Refused> {
     if wait_ms.is_none_or(|wait_ms| u128::from(wait_ms) <= WAIT_MAX.as_millis()) {
         return Ok(());
     }
@@ -454,12 +381,6 @@ fn check_wait(wait_ms: Option<u64>) -> Result<(), Refused> {
         format!("wait_ms: must be at most {days} days"),
         "omit it to let running tasks finish",
     )))
-}
-
-fn find_worker<'a>(view: &'a View, id: &str) -> Result<&'a state_machine::Node, Refused> {
-    let found = find(query::nodes(view), id)?;
-    let node = view.state.node(found.node_id());
-    node.ok_or_else(|| Refused::invalid(format!("node `{}` runs no tasks", found.name)))
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! An operator plans a drain, patches the drained machine, and frees its data disk, which is nearly full.
 
+use checker::Node as _;
 use testkit::Rng;
 
 use super::Event;

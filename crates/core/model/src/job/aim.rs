@@ -48,9 +48,10 @@ impl JobSpec {
 }
 
 impl TaskSpec {
-    /// Whether each of its elements can run on only one node.
+    /// Whether it has no choice of nodes: it runs on each, or names no more than it needs at once.
     pub fn is_pinned(&self) -> bool {
-        self.each_node.is_some() || self.nodes.names.len() == 1
+        let named = self.nodes.names.len() as u64;
+        self.each_node.is_some() || (1..=self.at_once()).contains(&named)
     }
 
     /// Whether it is pinned and has no files of its own. Only such a task starts on a disk that is nearly

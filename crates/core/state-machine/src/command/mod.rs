@@ -20,6 +20,7 @@ pub(crate) mod member;
 pub(crate) mod move_elements;
 pub(crate) mod node_condition;
 pub(crate) mod place;
+pub(crate) mod plan_drain;
 pub(crate) mod pool;
 pub(crate) mod preempt;
 pub(crate) mod recover;
