@@ -19,11 +19,10 @@ pub(crate) fn node_condition(degraded: &str, crowding: Option<&Crowding>) -> Nod
     let closed_by = crowding.filter(|crowding| crowding.tasks_max == 0);
     let fault = |part: &str| {
         for kind in FaultKind::ALL {
-            let traits = kind.traits();
-            let words = traits.words;
-            // A text does not say which directory or GPU a fault concerns.
+            let words = kind.traits().words;
+            // The previous release has no fault that keeps only some work away.
             if !words.is_empty()
-                && traits.unfit_for != model::UnfitFor::Nothing
+                && NodeFault::from(kind).keeps_all_work_away()
                 && let Some(cause) = part.strip_prefix(words)
             {
                 return NodeFault::new(kind, cause.trim_start_matches([':', ' ']));
