@@ -51,12 +51,13 @@ fn a_task_that_lacks_gpus_is_told_of_one_with_a_fault() {
 
 #[test]
 fn the_preview_of_a_job_counts_on_no_node_that_lacks_its_directory() {
-    let mut world = World::new(&[1, 1]);
+    let mut world = World::new(&[1, 2]);
     report(&mut world, UnfitFor::Directory("/home".to_owned()));
     let in_directory = |cwd: &str| TaskSpec { cwd: cwd.to_owned(), ..task(1_000) };
     world.submit(in_directory("/home"));
     world.place();
-    world.submit(in_directory("/home"));
+    // It reserves the only node that has the directory.
+    world.submit(TaskSpec { cwd: "/home".to_owned(), ..task(2_000) });
 
     let waits = |cwd| {
         let job = model::JobSpec { tasks: vec![in_directory(cwd)], ..Default::default() };
