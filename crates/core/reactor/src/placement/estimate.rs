@@ -44,6 +44,9 @@ pub(crate) struct RunTime {
     /// Whether the task may submit children. A child can borrow the task's CPUs, and keep them
     /// after the task has timed out.
     pub(crate) may_have_children: bool,
+    /// Whether the task's resources may stay taken for longer than its timeout: by a child, or
+    /// because of [`pauses_timeout`].
+    pub(crate) is_open_ended: bool,
 }
 
 impl RunTime {
@@ -54,6 +57,7 @@ impl RunTime {
         priority: 0,
         parent: None,
         may_have_children: false,
+        is_open_ended: false,
     };
 
     /// Estimates the run time of a queued task. The state may store the task's run in encoded form
@@ -65,14 +69,29 @@ impl RunTime {
         let guess_ms = guess_for_shape(state, shape).map_or(NO_TIMEOUT, |guess| guess.ms);
         let may_have_children =
             run.is_some_and(|run| run.spec.tasks[position as usize].graph.children);
+        // Only a task with files can have checkpoints.
+        let has_files = shape.requirements.as_ref().is_some_and(|required| required.has_files);
+        let pauses = has_files
+            && timeout_ms != NO_TIMEOUT
+            && state
+                .run(run_id)
+                .is_some_and(|run| pauses_timeout(&run.spec.tasks[position as usize]));
         RunTime {
             timeout_ms,
             estimate_ms: guess_ms.min(timeout_ms),
             priority: shape.priority.0,
             parent: shape.parent,
             may_have_children,
+            is_open_ended: may_have_children || pauses,
         }
     }
+}
+
+/// Whether a task takes periodic checkpoints within its timeout. It keeps its resources from each
+/// checkpoint until its next start, but that time does not count toward the timeout.
+pub(crate) fn pauses_timeout(task: &model::TaskSpec) -> bool {
+    let every_ms = task.checkpoint.as_ref().map_or(0, |checkpoint| checkpoint.every_ms);
+    (1..task.timeout_ms).contains(&every_ms)
 }
 
 /// Estimates the run time of a queued task's next attempt, for display. Returns `None` if the task

@@ -335,9 +335,9 @@ impl<'a> PlanBuilder<'a> {
             return NextTurn::InBackfill;
         }
         // In two cases, the next task with this shape may backfill although this one could not. If
-        // tasks are tried by age, the next one may be shorter. If this task may submit children, it
+        // tasks are tried by age, the next one may be shorter. If this task is open-ended, it
         // may have been refused for that reason, and not for its run time.
-        if self.draft.input.backfill == Backfill::Arrival || request.run_time.may_have_children {
+        if self.draft.input.backfill == Backfill::Arrival || request.run_time.is_open_ended {
             return NextTurn::NextTask;
         }
 

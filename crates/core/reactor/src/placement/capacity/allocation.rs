@@ -106,7 +106,8 @@ impl<'a> Allocation<'a> {
         } else {
             node.lendable_cpu_milli(live.seq)
         };
-        let is_open_ended = spec.graph.children && !live.is_being_ended();
+        let is_open_ended =
+            (spec.graph.children || estimate::pauses_timeout(spec)) && !live.is_being_ended();
         Some(Allocation {
             expected_end: end.expected,
             deadline_ms: if is_open_ended { u64::MAX } else { end.deadline_ms.unwrap_or(u64::MAX) },
@@ -191,7 +192,7 @@ impl<'a> Allocation<'a> {
             Estimate { ms: end_ms, basis: guess.map_or(TimeBasis::Task, |guess| guess.basis) }
         };
 
-        let timeout_ms = if run_time.may_have_children { u64::MAX } else { run_time.timeout_ms };
+        let timeout_ms = if run_time.is_open_ended { u64::MAX } else { run_time.timeout_ms };
         Allocation {
             expected_end,
             deadline_ms: now_ms.saturating_add(timeout_ms),

@@ -62,7 +62,7 @@ impl BackfillWindow {
         // now, so each element of an array would tie with the last one, and move the window on.
         let surely_ends_in_time = latest_end_ms < self.closes_ms;
         if self.is_guaranteed {
-            return surely_ends_in_time && !run_time.may_have_children;
+            return surely_ends_in_time && !run_time.is_open_ended;
         }
         if surely_ends_in_time {
             return true;

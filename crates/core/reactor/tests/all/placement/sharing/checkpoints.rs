@@ -28,3 +28,18 @@ fn children_outlast_the_checkpoints_of_their_parent_and_go_on_using_its_cpus() {
     assert_eq!((world.end(1), world.stopping()), (vec![], vec![]));
     assert_eq!(world.end(2), [2]);
 }
+
+#[test]
+fn a_timeout_that_pauses_at_checkpoints_guarantees_no_start() {
+    let is_certain_behind = |every_ms| {
+        let checkpoint = Some(Box::new(model::Checkpoint { every_ms, ..Default::default() }));
+        let mut world = World::new(&[2]);
+        world.submit("ann", TaskSpec { checkpoint, ..limited(1, 60) });
+        world.place();
+        let wide = world.submit("ann", task(2));
+        world.submit("ann", task(1));
+        world.place();
+        world.expected(wide).is_certain
+    };
+    assert_eq!([0, 10 * SECOND, 60 * SECOND].map(is_certain_behind), [true, false, true]);
+}
