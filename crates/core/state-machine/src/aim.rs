@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use model::job::Aim;
 use model::{JobSpec, TaskSpec};
 use proto::foreign::Takes;
 
@@ -23,6 +24,16 @@ impl State {
             }
         }
         Ok(())
+    }
+
+    /// Keeps a job that an alert starts on the nodes that its cause was aimed at, as far as it runs on each of them.
+    pub(crate) fn pass_on_aim(&self, cause: &JobSpec, job: &mut JobSpec) {
+        if job.tasks.iter().all(|task| task.each_node.is_none()) {
+            return;
+        }
+        let allowed = cause.aimed_at().iter().filter(|name| self.check_aim(job, name).is_ok());
+        let nodes = allowed.cloned().collect();
+        job.aim(&Aim { nodes, allow_drained: false });
     }
 
     /// Why a task never runs on a node as its job is written.

@@ -29,7 +29,7 @@ pub struct Demand<'a> {
     /// fault that passes must not make a job invalid.
     pub(crate) unmet_needs: &'a [UnfitFor],
     /// How much time it needs before a planned drain, in milliseconds. Only the demand of a shape has any.
-    pub(crate) time_needed_ms: u64,
+    pub time_needed_ms: u64,
     /// What the node must be able to do. That depends on its job too, so nothing outside of this
     /// crate can make a demand without one.
     pub(crate) capabilities: Capabilities,

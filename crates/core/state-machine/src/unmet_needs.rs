@@ -28,6 +28,11 @@ impl Node {
         is_open && self.unmet_need_of(task).is_none()
     }
 
+    /// Whether it has reported a fault that keeps this task away.
+    pub(crate) fn has_fault_for(&self, task: &TaskSpec) -> bool {
+        self.degraded.is_some() || self.unmet_need_of(task).is_some()
+    }
+
     /// Whether only a fault of its own keeps it from taking this task.
     pub fn is_degraded_for(&self, task: &TaskSpec) -> bool {
         self.is_degraded() || (self.takes_work() && self.unmet_need_of(task).is_some())

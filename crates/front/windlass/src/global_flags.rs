@@ -60,3 +60,8 @@ impl GlobalFlags {
         }
     }
 }
+
+/// Whether the command line itself has this long flag, and not only the settings.
+pub(crate) fn is_on_line(flag: &str) -> bool {
+    std::env::args_os().any(|word| word.to_string_lossy().split('=').next() == Some(flag))
+}

@@ -67,7 +67,9 @@ fn is_unfit(state: &State, job: &JobSpec, task: &TaskSpec) -> bool {
                 | Misfit::Unsupported(_)
                 | Misfit::TooSmall
                 | Misfit::TooSmallForHeadroom
-                | Misfit::TooFew(_))
+                | Misfit::TooFew(_)
+                // On an empty node, only a drained GPU is in use.
+                | Misfit::InUse(_))
         )
     };
 

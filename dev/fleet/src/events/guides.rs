@@ -16,12 +16,13 @@ pub(super) const EVENT: Event = Event {
 };
 
 /// Commands with one of these texts are skipped, each for its reason. All others have to succeed.
-const LEFT_OUT: [(&str, &str); 12] = [
+const LEFT_OUT: [(&str, &str); 13] = [
     ("windlass up", "the package has started the nodes"),
     ("windlass join", "the package has started the nodes"),
     ("laptop.token", "it ends with a remark, and is for two machines"),
     ("mpirun", "the machines have no MPI"),
     ("role=web", "the machines have no labels, and no such service"),
+    ("restart-app", "the machines have no such service"),
     ("--reboots", "`rolling-reboot` runs it"),
     ("--file reboot.yaml", "`reboot-if-required` runs it"),
     ("drain OLD", "`replace-control` runs it"),

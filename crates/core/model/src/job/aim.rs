@@ -37,6 +37,11 @@ impl JobSpec {
         }
     }
 
+    /// The nodes that its run was aimed at; empty if it runs where its job says.
+    pub fn aimed_at(&self) -> &[String] {
+        self.source.as_ref().map_or(&[], |source| &source.nodes)
+    }
+
     /// Whether any of its tasks may run on a node that is drained.
     pub fn allows_drained(&self) -> bool {
         self.tasks.iter().any(|task| task.nodes.allow_drained)

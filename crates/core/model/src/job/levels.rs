@@ -13,8 +13,7 @@ impl JobSpec {
         if !self.graph.locks.is_empty() {
             return level::WHOLE_RUNS;
         }
-        let is_aimed = self.source.as_ref().is_some_and(|source| !source.nodes.is_empty());
-        if is_aimed || self.allows_drained() {
+        if !self.aimed_at().is_empty() || self.allows_drained() {
             return level::MAINTENANCE;
         }
         self.tasks.iter().map(TaskSpec::level).max().unwrap_or(level::ANY)

@@ -6,10 +6,13 @@ use proto::record::{EndWebhook, FailWebhook, Undelivered, Webhook};
 use crate::answer::Answer;
 use crate::context::Context;
 use crate::event::{Event, JobChange};
-use crate::scheduling::Scheduler;
+use crate::scheduling::{Scheduler, default_receivers};
 use crate::state::State;
 
 pub(crate) fn fail(state: &mut State, context: &mut Context, fail: &FailWebhook) -> Answer {
+    if let Some(webhook) = state.webhooks.get(fail.id).cloned() {
+        default_receivers::delivery_failed(state, context, &webhook);
+    }
     state.webhooks.set_error(fail.id, &fail.error);
     if let Some(webhook) = state.webhooks.get(fail.id).cloned()
         && let Ok(job) = webhook.job.parse()
@@ -42,6 +45,7 @@ pub(crate) fn end(state: &mut State, context: &mut Context, end: &EndWebhook) ->
             note_delivery(state, context, &job, &webhook.url);
         }
     } else {
+        default_receivers::delivery_failed(state, context, &webhook);
         let why = format!("the webhook for `{}` was not delivered: {}", webhook.kind, end.error);
         context.events.push(Event::job(
             &job,

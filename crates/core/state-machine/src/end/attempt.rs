@@ -68,6 +68,8 @@ pub(super) fn end(
         is_run_canceled: run.canceled.is_some(),
         gets_more_memory: raised_memory.is_some(),
         tries_another_node,
+        is_node_at_fault: outcome.is_unreachable()
+            && state.nodes.get(&live.node).is_some_and(|node| node.has_fault_for(spec)),
     };
     let verdict = match given_verdict.unwrap_or_else(|| ended.verdict(context.level)) {
         Verdict::Final(state) => Verdict::Final(spec.final_state(state)),

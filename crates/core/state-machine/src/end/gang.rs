@@ -45,6 +45,8 @@ pub(super) fn end_member(state: &mut State, context: &mut Context, member: Attem
         is_run_canceled: run.canceled.is_some(),
         gets_more_memory: false,
         tries_another_node,
+        is_node_at_fault: outcome.is_unreachable()
+            && state.nodes.get(&live.node).is_some_and(|node| node.has_fault_for(spec)),
     };
     let member_verdict = ended.verdict(context.level);
 

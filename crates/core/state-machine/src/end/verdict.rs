@@ -43,6 +43,8 @@ pub(super) struct EndedAttempt<'a> {
     pub(super) gets_more_memory: bool,
     /// Whether the attempt could not be started, and another node should be tried.
     pub(super) tries_another_node: bool,
+    /// Whether its start was given up by a node that has reported a fault that keeps this task away.
+    pub(super) is_node_at_fault: bool,
 }
 
 impl EndedAttempt<'_> {
@@ -78,7 +80,11 @@ impl EndedAttempt<'_> {
         let backoff =
             |max_ms| Retries { base_ms: TRANSIENT_DELAY_MS_BASE, max_ms, ..Retries::default() };
 
-        if self.outcome.is_postponed() && level >= level::POSTPONED_STARTS {
+        // A start that hangs on a sound node, for example at a named pipe, would hang anywhere.
+        let hangs_by_itself = self.outcome.is_unreachable()
+            && !self.is_node_at_fault
+            && level >= level::SHARED_DIRECTORIES;
+        if self.outcome.is_postponed() && !hangs_by_itself && level >= level::POSTPONED_STARTS {
             return self.free_retry(backoff(POSTPONED_DELAY_MS_MAX).delay_ms(self.attempt, number));
         }
 

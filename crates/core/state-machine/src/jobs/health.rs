@@ -24,6 +24,8 @@ pub struct JobHealth {
     pub failures: u32,
     /// The run that has failed last.
     pub last_failure: Option<RunFailure>,
+    /// The nodes that all of those failed runs were aimed at; empty unless they had the same aim.
+    aim_of_failures: Vec<String>,
     /// When the default receivers got the last alert, unless they have been told of a recovery since.
     alerted_ms: Option<u64>,
     /// When they were last told of a recovery.
@@ -55,6 +57,16 @@ pub struct RunFailure {
 }
 
 impl JobHealth {
+    /// Whether the success of a run says that the job works. One on some of its nodes says nothing about
+    /// the others, unless only those have failed, or the job runs only on request.
+    pub(crate) fn is_proved_by(&self, last: &Run, has_schedules: bool) -> bool {
+        let aim = last.spec.aimed_at();
+        if aim.is_empty() {
+            return true;
+        }
+        if self.failures > 0 { aim == self.aim_of_failures } else { !has_schedules }
+    }
+
     /// Notes the end of a run.
     pub(crate) fn note_end(&mut self, run: RunId, last: &Run, now_ms: u64) {
         let verdict = last.verdict();
@@ -75,6 +87,9 @@ impl JobHealth {
                 self.failures = 0;
             }
             _ => {
+                let aim = last.spec.aimed_at();
+                let is_same = self.failures == 0 || aim == self.aim_of_failures;
+                self.aim_of_failures = if is_same { aim.to_vec() } else { Vec::new() };
                 self.failures = self.failures.saturating_add(1);
                 self.last_failure = Some(RunFailure {
                     run,
@@ -128,6 +143,7 @@ impl JobHealth {
             alerted_ms: self.alerted_ms,
             recovered_ms: self.recovered_ms,
             unsent: self.unsent,
+            aim_of_failures: self.aim_of_failures.clone(),
         }
     }
 
@@ -153,6 +169,7 @@ impl JobHealth {
             alerted_ms: item.alerted_ms,
             recovered_ms: item.recovered_ms,
             unsent: item.unsent,
+            aim_of_failures: item.aim_of_failures,
         })
     }
 }

@@ -103,6 +103,29 @@ pub(crate) fn job_failed(
     }
 }
 
+/// Passes on a registered job's alert about a failure when its delivery fails for the first time.
+pub(crate) fn delivery_failed(state: &mut State, context: &Context, webhook: &Webhook) {
+    let is_bad_news =
+        matches!(webhook.kind.parse(), Ok(AlertKind::Failed | AlertKind::Missed | AlertKind::Late));
+    let is_first_failure = webhook.error.is_empty();
+    if state.alerts.for_jobs.is_empty() || webhook.is_outline || !is_bad_news || !is_first_failure {
+        return;
+    }
+    let Ok(id) = webhook.job.parse::<JobId>() else { return };
+    let Some(job) = state.jobs.get(&id).filter(|job| *job.owner == *webhook.owner) else { return };
+
+    let definition = job.current().definition();
+    let message = Webhook {
+        schedule: webhook.schedule.clone(),
+        kind: webhook.kind.clone(),
+        tick_ms: webhook.tick_ms,
+        run: webhook.run,
+        summary: "the job's own alert could not be delivered".to_owned(),
+        ..Webhook::default()
+    };
+    alert(state, context, &definition, message);
+}
+
 /// How a run has failed, in words that anybody may read.
 pub(super) fn outline_of_failure(run: RunId, last: &Run) -> String {
     let verdict = last.verdict();

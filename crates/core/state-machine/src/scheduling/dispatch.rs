@@ -204,7 +204,9 @@ impl Outgoing<'_> {
         }
 
         add_variables(&mut job, self.message);
-        let source = Source { version: version.number, ..Source::default() };
+        job.source = Some(Box::new(Source { version: version.number, ..Source::default() }));
+        state.pass_on_aim(self.job, &mut job);
+        let source = *job.source.take().expect("it was just set");
         let mut job = with_authors_rights(state, version, job, source)?;
         for alert in &mut job.alerts {
             alert.author.chain = chain.iter().chain([id]).cloned().collect();

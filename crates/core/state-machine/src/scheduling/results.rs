@@ -59,7 +59,12 @@ fn tell_job(state: &mut State, context: &Context, run: RunId, last: &Run, is_tic
         return;
     }
     let id = JobId::new(&last.spec.namespace, &last.spec.name);
+    let has_schedules = state.jobs.get(&id).is_some_and(|job| !job.schedules.is_empty());
     let Some(health) = state.jobs.health_mut(&id) else { return };
+    let has_succeeded = last.verdict().state == model::TaskState::Succeeded;
+    if has_succeeded && !health.is_proved_by(last, has_schedules) {
+        return;
+    }
     health.note_end(run, last, context.now_ms);
     default_receivers::run_ended(state, context, &id, run, last, is_tick);
 }

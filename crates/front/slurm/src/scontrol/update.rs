@@ -89,7 +89,16 @@ async fn apply(
     if let Some(after) = after {
         let after = after.iter().map(Into::into).collect();
         let request = SetAfterRequest { id: id.clone(), after, actor, ..Default::default() };
-        other_owners = rpc.set_after(request).await.map_err(failed)?.into_inner().other_owners;
+        let has_changed = timeout_ms.is_some() || update.throttle.is_some();
+        let answer = match rpc.set_after(request).await {
+            Err(status) if has_changed => {
+                let what =
+                    format!("update the dependencies of {id}, although its other changes are made");
+                return Err(client.failure(&what, &status));
+            }
+            answer => answer.map_err(failed)?,
+        };
+        other_owners = answer.into_inner().other_owners;
     }
     Ok(other_owners)
 }

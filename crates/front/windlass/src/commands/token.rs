@@ -147,6 +147,9 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
 async fn create(client: &mut Client, args: CreateArgs) -> Result<u8, Failure> {
     let CreateArgs { name, role, expires, owner, run_as, allow_exec, jobs, details, reason, json } =
         args;
+    // A default user is not for a token whose jobs run as their own users.
+    let needs_no_user = !jobs.is_empty() && !crate::global_flags::is_on_line("--run-as");
+    let run_as = if needs_no_user { Vec::new() } else { run_as };
     let request = CreateTokenRequest {
         name,
         role: role.to_string(),

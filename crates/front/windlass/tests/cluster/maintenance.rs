@@ -63,6 +63,20 @@ fn a_registered_job_is_aimed_within_its_nodes_and_a_rerun_stays_there() {
 }
 
 #[test]
+fn a_job_that_an_aimed_run_starts_stays_on_its_nodes() {
+    let harness = Harness::new();
+    let [a, _b, _c] = cluster(&harness);
+    let file = harness.path("patch.yaml");
+    let patch = "{name: patch, on: {succeeded: {job: restart}}, tasks: [{each_node: true, cwd: /, command: ['true']}]}";
+    std::fs::write(&file, patch).unwrap();
+    harness.json(&a, &["apply", file.to_str().unwrap()]).unwrap();
+
+    assert_eq!(ask(&harness, &a, "run patch --on b --on c").0, 0);
+    until("the restart has ended", || ask(&harness, &a, "wait 2").0 == 0);
+    assert_eq!(ask(&harness, &a, "logs 2 --raw").1, "soft on b");
+}
+
+#[test]
 fn only_an_operator_runs_a_patch_on_a_drained_node() {
     let harness = Harness::new();
     let [a, _b, _c] = cluster(&harness);
@@ -73,18 +87,26 @@ fn only_an_operator_runs_a_patch_on_a_drained_node() {
     let (code, _, said) = ask(&harness, &a, "run --allow-drained -- true");
     assert!(code != 0 && said.contains("names its nodes"), "{said}");
 
+    let mut with_default_user =
+        harness.command_for(&a, &["token", "create", "bob", "--role=submitter", "--job=restart"]);
+    let created = with_default_user.env("WINDLASS_TOKEN_CREATE_RUN_AS", "nobody").output().unwrap();
+    assert!(created.status.success(), "{}", text(&created.stderr));
+
     let token = harness.path("ann");
-    let create = "token create ann --role submitter --run-as=@node --job restart";
+    let create = "token create ann --role submitter --job restart";
     std::fs::write(&token, ask(&harness, &a, create).1).unwrap();
     let as_ann = |line: &str| {
         let mut command = harness.command_for(&a, &Vec::from_iter(line.split(' ')));
         command.env("WINDLASS_TOKEN_FILE", &token).env_remove("WINDLASS_TOKEN").output().unwrap()
     };
     assert_eq!(text(&as_ann("run restart --on a").stdout), "soft on a\n");
-    for line in [patch, "run restart --on b --allow-drained"] {
-        let said = text(&as_ann(line).stderr);
-        assert!(said.contains("run a job on a drained node"), "{line}: {said}");
-    }
+    let said = text(&as_ann("run restart --on b --allow-drained").stderr);
+    assert!(said.contains("run a job on a drained node"), "{said}");
+
+    let create = "token create cy --role submitter --run-as=@node";
+    std::fs::write(&token, ask(&harness, &a, create).1).unwrap();
+    let said = text(&as_ann(patch).stderr);
+    assert!(said.contains("run a job on a drained node"), "{said}");
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use model::job::Fault;
 use model::job::limits::FAULTS_MAX;
-use model::{JobSpec, Resources, TaskSpec, counted};
+use model::{Counted, JobSpec, Resources, TaskSpec, counted, gpus};
 use state_machine::{Demand, Locks, Misfit, Node, Room};
 
 use crate::tasks_to_run::TasksToRun;
@@ -27,6 +27,18 @@ pub(crate) fn faults<'a>(
         Some(Fault { field: format!("{}.{field}", spec.task_field(at)), problem })
     });
     faults.take(FAULTS_MAX).collect()
+}
+
+/// The node once its drained and paused GPUs are back in service. A job that needs them waits for that.
+pub(crate) fn with_all_gpus(view: &query::View, node: &Node) -> Arc<Node> {
+    let connection = view.connections.get(&node.id);
+    let paused = connection.map_or(0, |one| one.condition.unfit_gpus().0) & node.missing_gpus.0;
+
+    let mut node = node.clone();
+    node.drained_gpus.clear();
+    node.missing_gpus.0 &= !paused;
+    node.counted.add(&Counted::of_gpus(u64::from(paused.count_ones()) * gpus::WHOLE));
+    Arc::new(node)
 }
 
 /// A fault for each lock of which a task wants more than its size.

@@ -133,18 +133,23 @@ impl Submissions<'_> {
         tasks: TasksToRun<'_>,
     ) -> Result<Vec<Fault>, Refused> {
         let view = self.state.applied_view();
-        let unfit = |state: &state_machine::State| {
-            let machines = state.pools().open().map(|pool| &pool.template);
-            feasibility::faults(
-                state.nodes().values().chain(machines),
-                tasks,
-                state.pools().open().next().is_some(),
-            )
+        let unfit = |view: &query::View| {
+            let state = &view.state;
+            let machines = || state.pools().open().map(|pool| &pool.template);
+            let may_grow = machines().next().is_some();
+            let faults =
+                feasibility::faults(state.nodes().values().chain(machines()), tasks, may_grow);
+            if faults.is_empty() {
+                return faults;
+            }
+            let repaired =
+                state.nodes().values().map(|node| feasibility::with_all_gpus(view, node));
+            feasibility::faults(Vec::from_iter(repaired).iter().chain(machines()), tasks, may_grow)
         };
-        let mut faults = unfit(&view.state);
+        let mut faults = unfit(&view);
         if !faults.is_empty() {
             // A pool or a node may just have been added through another control node.
-            faults = unfit(&self.state.view().await?.state);
+            faults = unfit(&*self.state.view().await?);
         }
         if tasks.iter().any(|(_, task)| !task.locks.is_empty()) {
             faults.extend(feasibility::lock_faults(self.state.view().await?.state.locks(), tasks));

@@ -124,14 +124,17 @@ impl Context<'_> {
         if let Some(reason) = super::faults::unmet_need(self.view, name, node, task) {
             return Some((reason, None));
         }
-        if let Some(reason) = super::planned_drain::in_the_way(self, name, node, task) {
-            return Some((reason, None));
-        }
         if let Some(reason) = super::failing_nodes::avoided(self, name, node, task) {
             return Some((reason, None));
         }
 
         let demand = Demand::new(&self.resolved.spec, task, requirements.as_deref());
+        if Room::empty(node).fit(&demand, 1).is_ok()
+            && let Some(reason) = super::planned_drain::in_the_way(self, name, node, task)
+        {
+            return Some((reason, None));
+        }
+
         let limits = self.view.limits(node.id);
         let misfit = Room::now(node, limits).fit(&demand, 1).err()?;
         let when_idle = Room { limits, ..Room::empty(node) }.fit(&demand, 1);

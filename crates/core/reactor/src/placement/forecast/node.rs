@@ -97,7 +97,7 @@ impl<'c, 'a> NodeForecast<'c, 'a> {
         let expected_times = self.fit_times(expected_ends, count_max);
         let deadlines = self.fit_times_by_timeouts(count_max);
 
-        expected_times.into_iter().enumerate().map(move |(index, expected_ms)| {
+        let openings = expected_times.into_iter().enumerate().map(move |(index, expected_ms)| {
             let deadline_ms = deadlines.get(index).copied();
             let guaranteed_ms = deadline_ms.filter(|deadline_ms| {
                 is_start_guaranteed(self.guesses_enabled, self.now_ms, expected_ms, *deadline_ms)
@@ -109,6 +109,10 @@ impl<'c, 'a> NodeForecast<'c, 'a> {
                 slot: self.slot,
                 deadline_ms,
             }
+        });
+        // An element that starts later would run into the node's planned drain.
+        openings.filter(|opening| {
+            self.demand.time_needed_ms <= self.candidate.node.time_left_ms(opening.at_ms)
         })
     }
 

@@ -187,3 +187,31 @@ fn default_receivers_are_few_and_need_their_level() {
     let refusal = world.refuse(set_default("another", true));
     assert_eq!(refusal, Refusal::Full { what: "default receivers" });
 }
+
+#[test]
+fn a_success_on_other_nodes_is_no_recovery() {
+    let aimed_at =
+        |node: &str| Some(Source { version: 1, nodes: vec![node.into()], ..Source::default() });
+    let mut world = with_default(&job("nightly"));
+    run_by_hand(&mut world, aimed_at("delta"), FAILURE);
+    run_by_hand(&mut world, aimed_at("beta"), SUCCESS);
+    assert_eq!((waiting(&world), health(&world).failures), (vec!["ops failed 1".to_owned()], 1));
+
+    world.state = restored(&world.state, 100);
+    run_by_hand(&mut world, aimed_at("delta"), SUCCESS);
+    assert_eq!(waiting(&world), ["ops failed 1", "ops recovered 3"]);
+}
+
+#[test]
+fn it_is_told_once_if_the_receiver_of_the_job_cannot_be_reached() {
+    let mut world = with_default(&nightly(|schedule| schedule.alerts = vec![to(Failed, "own")]));
+    world.accept(set_default("own", false));
+    run_tick(&mut world, FAILURE);
+    assert_eq!(waiting(&world), ["own failed 1"]);
+
+    for id in [1, 2, 1] {
+        world.time_ms += HOUR_MS;
+        world.accept(Kind::FailWebhook(record::FailWebhook { id, error: "refused".into() }));
+    }
+    assert_eq!(waiting(&world), ["own failed 1", "ops failed 1"]);
+}

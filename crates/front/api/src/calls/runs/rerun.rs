@@ -130,8 +130,7 @@ impl Service {
 
 /// A rerun with another job stays on the nodes that the run was aimed at.
 fn aim_of(run: &JobSpec) -> model::job::Aim {
-    let nodes = run.source.as_ref().map(|source| source.nodes.clone()).unwrap_or_default();
-    model::job::Aim { nodes, allow_drained: false }
+    model::job::Aim { nodes: run.aimed_at().to_vec(), allow_drained: false }
 }
 
 /// Gives each upload its new content, in all tasks that have it.

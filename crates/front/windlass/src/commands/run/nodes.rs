@@ -3,6 +3,8 @@
 use model::job::Aim;
 use model::{Constraint, NodeSelection};
 
+use crate::global_flags::is_on_line;
+
 #[derive(clap::Args, Debug)]
 pub(super) struct NodeArgs {
     /// Choose nodes by label: `gpu=a100`, `!gpu`
@@ -44,10 +46,6 @@ impl NodeArgs {
 
     /// Where a registered job or the job of a file is aimed. Settings are for commands, and aim neither.
     pub(super) fn aim(&self) -> Aim {
-        let is_on_line = |flag: &str| {
-            let mut words = std::env::args_os();
-            words.any(|word| word.to_string_lossy().split('=').next() == Some(flag))
-        };
         Aim {
             nodes: if is_on_line("--on") { self.on.clone() } else { Vec::new() },
             allow_drained: self.allow_drained && is_on_line("--allow-drained"),

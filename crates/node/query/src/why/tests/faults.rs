@@ -54,7 +54,7 @@ fn the_preview_of_a_job_counts_on_no_node_that_lacks_its_directory() {
     let mut world = World::new(&[1, 2]);
     report(&mut world, UnfitFor::Directory("/home".to_owned()));
     let in_directory = |cwd: &str| TaskSpec { cwd: cwd.to_owned(), ..task(1_000) };
-    world.submit(in_directory("/home"));
+    world.submit(TaskSpec { timeout_ms: 60_000, ..in_directory("/home") });
     world.place();
     // It reserves the only node that has the directory.
     world.submit(TaskSpec { cwd: "/home".to_owned(), ..task(2_000) });

@@ -84,6 +84,21 @@ fn a_cached_planner_sees_the_time_before_a_drain_shrink() {
 }
 
 #[test]
+fn no_room_is_reserved_that_becomes_free_too_late_for_a_drain() {
+    let reserves_with = |seconds_left| {
+        let mut world = World::new(&[2]);
+        world.submit("ann", limited(1, 60));
+        world.place();
+        world.plan_drain(0, seconds_left);
+        world.submit("ann", limited(2, 50));
+        world.submit("ann", limited(1, 80));
+        world.place();
+        world.reserved().is_some()
+    };
+    assert_eq!([100, 200].map(reserves_with), [false, true]);
+}
+
+#[test]
 fn a_task_without_a_timeout_needs_twice_its_last_run_time() {
     let mut world = World::new(&[2]);
     let nightly = |world: &mut World| {

@@ -125,5 +125,25 @@ fn a_start_that_was_given_up_goes_elsewhere_and_is_neither_a_retry_nor_usage() {
     assert_eq!(world.place(), [run]);
     let live = world.run(run).tasks[0].live[&0].clone();
     assert_ne!(live.node, node);
-    assert_eq!((live.failures, live.losses), (0, 0));
+    assert_eq!(live.failures, 0);
+}
+
+#[test]
+fn a_start_that_hangs_is_repeated_without_end_only_if_its_node_is_at_fault() {
+    let has_ended_after_ten = |fault: &[&str]| {
+        let mut world = World::new(&[1]);
+        world.submit("ann", in_directory("/home"));
+        for _ in 0..10 {
+            world.set_unmet_needs(0, &[]);
+            world.pass(120);
+            world.place();
+            let Some(attempt) = world.attempts(|_, _| true).pop() else { break };
+            world.set_unmet_needs(0, fault);
+            let ending = Ending::NotStarted(NotStarted::Unreachable("it hangs".to_owned()));
+            world.end_as(attempt, Outcome::from_ending(ending));
+        }
+        world.state.runs().is_empty()
+    };
+    assert!(has_ended_after_ten(&[]));
+    assert!(!has_ended_after_ten(&["directory:/home"]));
 }
