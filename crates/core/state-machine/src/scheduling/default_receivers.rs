@@ -112,7 +112,11 @@ pub(crate) fn delivery_failed(state: &mut State, context: &Context, webhook: &We
         return;
     }
     let Ok(id) = webhook.job.parse::<JobId>() else { return };
-    let Some(job) = state.jobs.get(&id).filter(|job| *job.owner == *webhook.owner) else { return };
+    let Some(job) = state.jobs.get(&id) else { return };
+    // Somebody else's run may only have the job's name. The alert of a schedule names no owner.
+    if webhook.schedule.is_empty() && *job.owner != *webhook.owner {
+        return;
+    }
 
     let definition = job.current().definition();
     let message = Webhook {

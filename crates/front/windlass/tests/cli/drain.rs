@@ -166,6 +166,7 @@ fn a_drained_gpu_is_shown_and_explained() {
 
     node.windlass(&["run", "-d", "--gpus", "2", "--", "true"]);
     for shown in [["why", "2"], ["node", "ls"]].map(|words| node.windlass(&words).stdout()) {
+        let shown = Vec::from_iter(shown.split_whitespace()).join(" ");
         assert!(shown.contains("GPU 0 is drained by user:ann: fan"), "{shown}");
     }
     let unknown = node.windlass(&["node", "drain", "alpha", "--gpu", "2"]).to_string();

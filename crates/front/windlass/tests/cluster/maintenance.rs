@@ -41,7 +41,7 @@ fn a_registered_job_is_aimed_within_its_nodes_and_a_rerun_stays_there() {
     let harness = Harness::new();
     let [a, _b, _c] = cluster(&harness);
     assert_eq!(ask(&harness, &a, "run restart --on b").1, "soft on b");
-    assert_eq!(ask(&harness, &a, "rerun 1 --latest --param mode=hard").1, "hard on b");
+    assert_eq!(ask(&harness, &a, "rerun 1 --wait --latest --param mode=hard").1, "hard on b");
 
     for (node, why) in [("c", "it names only `a`, `b`"), ("d", "there is no worker `d`")] {
         let (code, _, said) = ask(&harness, &a, &format!("run restart --on {node}"));

@@ -60,7 +60,8 @@ fn the_preview_of_a_job_counts_on_no_node_that_lacks_its_directory() {
     world.submit(TaskSpec { cwd: "/home".to_owned(), ..task(2_000) });
 
     let waits = |cwd| {
-        let job = model::JobSpec { tasks: vec![in_directory(cwd)], ..Default::default() };
+        let owner = world.view.state.run(model::RunId(1)).unwrap().spec.owner.clone();
+        let job = model::JobSpec { owner, tasks: vec![in_directory(cwd)], ..Default::default() };
         let now_ms = world.conditions.now_ms;
         !crate::why::unsubmitted::obstacles(&world.view, now_ms, &job)[0].is_empty()
     };

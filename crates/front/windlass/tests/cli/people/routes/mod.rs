@@ -162,7 +162,7 @@ fn fill(route: &str, run: &str) -> String {
         ("{job}", "work"),
         ("{schedule}", "work"),
     ];
-    let names = names.into_iter().chain([("{secret}", "key"), ("{node}", "alpha")]);
+    let names = names.into_iter().chain([("{secret}", "key"), ("{node}", "alpha"), ("{gpu}", "0")]);
     names
         .fold(route.to_owned(), |route, (name, value)| route.replace(name, value))
         .replace(['{', '}'], "")
