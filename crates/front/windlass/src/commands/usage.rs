@@ -64,7 +64,7 @@ fn page(report: UsageReport) -> String {
         "account" => "ACCOUNT",
         _ => "OWNER",
     };
-    let unnamed = if report.by == "account" { "(no account)" } else { "(no name)" };
+    let unnamed = if report.by == "account" { "(none, or hidden)" } else { "(no name)" };
     let numbers = ["ATTEMPTS", "CPU HOURS", "USED", "GIB HOURS", "USED", "GPU HOURS"];
     let columns = [(by, Align::Left)].into_iter().chain(numbers.map(|name| (name, Align::Right)));
     let mut table = Table::new(&columns.collect::<Vec<_>>());

@@ -165,7 +165,7 @@ fn a_drained_gpu_is_shown_and_explained() {
     assert_eq!(one.stdout(), "1\n", "{one}");
 
     node.windlass(&["run", "-d", "--gpus", "2", "--", "true"]);
-    for shown in [["why", "2"], ["node", "ls"]].map(|words| node.windlass(&words).stdout()) {
+    for shown in [["why", "2"], ["node", "ls"]].map(|words| node.windlass(&words).to_string()) {
         let shown = Vec::from_iter(shown.split_whitespace()).join(" ");
         assert!(shown.contains("GPU 0 is drained by user:ann: fan"), "{shown}");
     }

@@ -371,3 +371,16 @@ fn the_manual_lists_each_kind() {
         assert!(page.contains(&format!("`{kind}`")), "{kind}");
     }
 }
+
+#[test]
+fn a_control_node_from_before_a_restore_is_to_be_replaced_and_not_started() {
+    let mut evidence = healthy();
+    let view = Arc::make_mut(&mut evidence.view);
+    let recover =
+        proto::record::Recover { incarnation: 2, how: "restore".to_owned(), ..Default::default() };
+    apply(view, 1, Kind::Recover(recover));
+    view.connections.remove(&id('b'));
+
+    let found = format!("{:?}", examine(&evidence).into_list());
+    assert!(found.contains(&format!("windlass node rm --force {}", id('b'))), "{found}");
+}

@@ -6,7 +6,7 @@ use model::text::size;
 use model::{Controllers, FaultKind, FindingKind as Kind, NodeCondition, NodeId};
 use proto::api::Finding;
 use reactor::control::Connection;
-use state_machine::Node;
+use state_machine::{Node, State};
 
 use super::evidence::Evidence;
 use super::findings::{Findings, some_of};
@@ -70,7 +70,21 @@ fn not_connected(evidence: &Evidence, node: &Node, name: &str) -> Finding {
         (Kind::NodeDisconnected, "is disconnected")
     };
     let finding = Finding::of_node(kind, name, format!("node {name} {what}"));
+    if is_shut_out_by_restore(&evidence.view.state, node) {
+        let repair = "it cannot return after the restore: remove it, and let it join again with an empty data directory";
+        return finding.with_repair(repair, &format!("windlass node rm --force {}", node.id));
+    }
     with_repair_of_silence(finding, evidence, node.id)
+}
+
+/// Whether a restore or a recovery has ended the node's membership, so that starting it does not help.
+fn is_shut_out_by_restore(state: &State, node: &Node) -> bool {
+    let members = state.members();
+    state.cluster().is_some_and(|cluster| cluster.incarnation > 1)
+        && node.is_lost
+        && !node.has_driver()
+        && members.get(node.id).is_none()
+        && members.former_worker(node.id).is_none()
 }
 
 fn check_condition(node: &Node, name: &str, connection: &Connection, found: &mut Findings) {
