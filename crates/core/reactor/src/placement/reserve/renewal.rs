@@ -71,7 +71,12 @@ fn is_delayed_by_wrong_guess(
         return false;
     }
 
-    start.blockers.iter().any(|blocker| blocker.since_ms > stored.chosen_ms)
+    // A higher priority overtakes without any guess, and no strict period would hold it back.
+    let (run, position) = stored.task;
+    let Some(run) = candidates.state.run(run) else { return false };
+    let priority = run.spec.tasks[position as usize].priority;
+    let mut blockers = start.blockers.iter();
+    blockers.any(|blocker| blocker.since_ms > stored.chosen_ms && blocker.priority <= priority)
         && start.is_blocked_only_since(stored.chosen_ms)
 }
 

@@ -310,3 +310,23 @@ fn start_an_older_task_beside_a_stream(backlog: usize, prefetched_max: u64, shor
     }
     panic!("it is still passed after three times its run time");
 }
+
+#[test]
+fn a_higher_priority_that_overtakes_is_no_wrong_guess() {
+    let urgent = || TaskSpec { priority: 80, ..task(1) };
+    let mut world = World::new(&[2]);
+    let mut running = world.submit("bob", urgent());
+    world.place();
+    let wide = world.submit("ann", task(2));
+    world.submit("cy", task(2));
+    for _ in 0..5 {
+        world.place();
+        world.pass(1);
+        let next = world.submit("bob", urgent());
+        assert_eq!(world.place(), [next]);
+        world.pass(1);
+        world.end(std::mem::replace(&mut running, next));
+    }
+    let reservation = world.state.sharing().reservation((RunId(wide), 0)).unwrap();
+    assert_eq!(reservation.wrong_guesses, 0);
+}
