@@ -59,7 +59,12 @@ impl<'a> Incidents<'a> {
                     UnfitFor::Gpu(take_gpu(cluster, id))
                 } else {
                     let needs = [directory, UnfitFor::ContainerEngine, UnfitFor::DiskSpace];
-                    let need = self.random.pick(&needs);
+                    // A pool's machine that is short of space takes no work at all (`DegradeNode`).
+                    let is_machine = node.labels.contains_key(model::pool::LABEL);
+                    let need = match self.random.pick(&needs) {
+                        UnfitFor::DiskSpace if is_machine => UnfitFor::ContainerEngine,
+                        need => need,
+                    };
                     cluster.registration(id).unmet_needs.push(need.to_string());
                     cluster.report_condition(id);
                     need
