@@ -16,7 +16,7 @@ use super::capacity::{BackfillWindow, Candidates, stranded_cpu_milli};
 use super::forecast::{AllowanceWait, Start, WaitingTask};
 use super::output::{Expected, Obstacle};
 use super::place::Draft;
-use super::request::Request;
+use super::request::{QueueEntry, Request};
 
 /// The explanations that one plan has collected about its waiting tasks.
 #[derive(Default)]
@@ -104,7 +104,10 @@ impl<'a> Explanations<'a> {
             is_next,
             // The start time is certain only with a reservation. Without one, another owner's task
             // or an older run's retry may start first.
-            is_certain: is_next && is_reserved && !depends_on_loans(draft.state, task, start),
+            is_certain: is_next
+                && is_reserved
+                && !depends_on_loans(draft.state, task, start)
+                && !follows_older_reservation(draft.state, task, start),
             is_reserved,
             waits_for: last_blocker(start, allowance_wait),
             preempts,
@@ -134,6 +137,18 @@ impl<'a> Explanations<'a> {
                 || task.request.locks().iter().any(|(name, _)| locks.get(name) > 0)
         })
     }
+}
+
+/// Whether a task of at least the same priority has an older reservation on a node of `start`. That
+/// task goes first as soon as it can start, even if this plan did not renew its reservation.
+fn follows_older_reservation(state: &State, task: &WaitingTask<'_>, start: &Start<'_, '_>) -> bool {
+    let nodes = start.node_ids();
+    let reservations = state.sharing().reservations().iter();
+    reservations
+        .take_while(|older| older.task != task.request.task())
+        .filter(|older| older.nodes.iter().any(|node| nodes.contains(node)))
+        .filter_map(|older| QueueEntry::find(state, older.task))
+        .any(|older| older.shape.priority.0 >= task.request.priority())
 }
 
 /// Whether timeouts guarantee the predicted `start` of a waiting task. For that, every attempt that

@@ -129,3 +129,21 @@ fn the_plan_that_starts_the_reserved_task_keeps_room_for_the_next() {
     world.submit("ann", limited(1, 99));
     assert_eq!((world.end(1), world.reserved()), (vec![2], Some(3)));
 }
+
+#[test]
+fn no_start_is_promised_behind_an_older_reservation_that_is_not_renewed() {
+    let mut world = World::new(&[3]);
+    world.submit("cy", array(2, limited(1, 100)));
+    world.place();
+    let older = world.submit("bob", task(3));
+    world.place();
+    assert!(world.expected(older).is_certain);
+
+    // The small task makes the younger one reserve. The older goes first once its quota allows it.
+    world.set_quota("bob", cpus(1));
+    let younger = world.submit("ann", task(3));
+    world.submit("ann", task(1));
+    world.place();
+    assert_eq!(world.all_reserved(), [younger]);
+    assert!(!world.expected(younger).is_certain);
+}
