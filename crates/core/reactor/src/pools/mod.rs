@@ -112,7 +112,9 @@ pub fn supplies(
 ) -> Vec<Supply> {
     let supply = |pool: &Pool| {
         let nodes = pool.machines.values().filter_map(|machine| state.nodes().get(&machine.node?));
-        let empty = nodes.filter(|node| node.takes_work() && node.assigned.is_empty());
+        // A machine that lacks one of its GPUs tells nothing about what a new machine could run.
+        let whole = nodes.filter(|node| node.missing_gpus.0 == 0 && node.drained_gpus.is_empty());
+        let empty = whole.filter(|node| node.takes_work() && node.assigned.is_empty());
         Supply {
             pool: pool.spec.name.clone(),
             template: pool.template.clone(),

@@ -223,3 +223,19 @@ fn the_token_of_a_machine_admits_one_worker_until_the_machine_ends() {
     world.commit(Kind::RemovePool(record::RemovePool { name: "p".into(), ..Default::default() }));
     assert!(!is_admitted(&mut world, tokens[1], 4, false));
 }
+
+#[test]
+fn an_idle_machine_that_lacks_a_gpu_does_not_keep_its_pool_from_growing() {
+    let mut spec = pool("p", 2, 4);
+    let each = Resources { cpu_milli: 4_000, memory_bytes: 1 << 30 };
+    spec.resources = Some(proto::resources(each, &counted("gpu=2")));
+    spec.min = 1;
+    let mut world = World::new(&[spec]);
+    world.run(10);
+
+    let node_id = world.first_node().id.to_bytes();
+    world.commit(Kind::DrainGpu(record::DrainGpu { node_id, gpu: 0, ..Default::default() }));
+    world.submit(1, |task| task.counted = counted("gpu=2"));
+    world.run(10);
+    assert_eq!(world.sizes(), [2]);
+}
