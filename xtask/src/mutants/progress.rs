@@ -59,8 +59,8 @@ pub(super) const IN_TESTS: &[Rule] = &[
     Rule {
         name: "guarantee on a loan",
         file: "crates/core/reactor/src/placement/explain/mod.rs",
-        from: "&& !depends_on_loans(draft.state, task, start),",
-        to: "&& (true || !depends_on_loans(draft.state, task, start)),",
+        from: "&& !depends_on_loans(draft.state, task, start)",
+        to: "&& (true || !depends_on_loans(draft.state, task, start))",
     },
     Rule {
         name: "gang loses its first nodes",
