@@ -4,7 +4,7 @@
 
 use std::fmt;
 
-use crate::{Rootfs, TaskSpec};
+use crate::TaskSpec;
 
 /// The work that a fault keeps away from its node.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -118,16 +118,13 @@ impl fmt::Display for UnfitFor {
 /// The paths that the node has to open to start a task. What its command opens later is not known.
 fn paths_on_node(task: &TaskSpec) -> impl Iterator<Item = &str> {
     let container = &task.container;
-    let volumes = container.volumes.iter().map(|volume| volume.source.as_str());
-    let of_container = volumes.chain([Rootfs::parse(&container.rootfs).path()]);
-
     let program = task.command.first().map_or("", String::as_str);
     let output = &task.process.output;
     let of_process = [task.cwd.as_str(), program, output.stdout.as_str(), output.stderr.as_str()];
 
     // In a container, the paths of the process are not those of the node.
     let is_contained = !container.image.is_empty() || !container.rootfs.is_empty();
-    of_container.chain(if is_contained { [""; 4] } else { of_process })
+    container.paths_on_node().chain(if is_contained { [""; 4] } else { of_process })
 }
 
 /// Compares the texts, because links can be resolved only on the node.

@@ -78,6 +78,12 @@ impl Container {
     pub const VOLUMES_MAX: usize = 32;
     /// The maximum length of a name or a path, in bytes.
     pub const TEXT_BYTES_MAX: usize = 512;
+
+    /// The paths of the node that it mounts: volumes, and the root file system.
+    pub fn paths_on_node(&self) -> impl Iterator<Item = &str> {
+        let sources = self.volumes.iter().map(|volume| volume.source.as_str());
+        sources.chain([Rootfs::parse(&self.rootfs).path()]).filter(|path| path.starts_with('/'))
+    }
 }
 
 impl Pull {

@@ -5,11 +5,13 @@
 //! thread-local state.
 
 use std::cell::Cell;
-use std::ffi::{c_char, c_void};
+use std::ffi::{CString, c_char, c_void};
+use std::mem::MaybeUninit;
 use std::os::fd::RawFd;
 
 use model::UlimitResource;
 
+use super::is_file_server_error;
 use super::syscall::call;
 use super::ulimits::RawUlimit;
 
@@ -32,6 +34,8 @@ pub(super) struct ChildContext {
     pub(super) ulimits: *const RawUlimit,
     pub(super) ulimits_count: usize,
     pub(super) cwd: *const c_char,
+    /// The paths of the node that its container will mount.
+    pub(super) mounted: *const [CString],
     /// The paths to try, in this order, ending with a null pointer. If there are none, the child
     /// exits without an error.
     pub(super) programs: *const *const c_char,
@@ -71,6 +75,8 @@ pub enum Step {
     Ulimit(UlimitResource),
     /// Changing to its working directory.
     Directory,
+    /// Looking at the paths that its container mounts.
+    Mounted,
     /// Opening the output files that its task names, in the prologue.
     Output,
     /// Executing its program.
@@ -132,6 +138,7 @@ pub(super) unsafe fn prepare(context: &ChildContext) -> Result<(), (Step, i32)> 
         }
         limit_itself(context)?;
         check(Step::Directory, call(libc::SYS_chdir, [context.cwd as usize, 0, 0, 0, 0]))?;
+        look_at_mounted(context)?;
         die_with_parent(context.parent)?;
 
         let none = 0_u64;
@@ -139,6 +146,24 @@ pub(super) unsafe fn prepare(context: &ChildContext) -> Result<(), (Step, i32)> 
         call(libc::SYS_rt_sigprocmask, [libc::SIG_SETMASK as usize, mask, 0, 8, 0]);
         Ok(())
     }
+}
+
+/// Waits for the file systems that a container will mount. If one hangs, the attempt then has not started yet, and can
+/// be given up. All errors but those of a file server are left to the shim, which knows the task's rights.
+#[inline(always)]
+unsafe fn look_at_mounted(context: &ChildContext) -> Result<(), (Step, i32)> {
+    let mut found = MaybeUninit::<libc::statfs>::uninit();
+    // SAFETY: the paths are part of the context, and the kernel only writes to `found`.
+    unsafe {
+        for path in &*context.mounted {
+            let args = [path.as_ptr() as usize, found.as_mut_ptr() as usize, 0, 0, 0];
+            let errno = -call(libc::SYS_statfs, args) as i32;
+            if is_file_server_error(errno) {
+                return Err((Step::Mounted, errno));
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Makes the kernel kill this process when the supervisor dies: there may be no other supervisor to

@@ -59,6 +59,8 @@ struct Order {
     nice: Option<i32>,
     #[prost(string, repeated, tag = 7)]
     ulimits: Vec<String>,
+    #[prost(bytes = "vec", repeated, tag = 8)]
+    mounted: Vec<Vec<u8>>,
 }
 
 /// The spawner's end.
@@ -121,6 +123,7 @@ impl Forked {
             umask: template.umask(),
             nice: template.options.nice,
             ulimits: template.ulimits.iter().map(|raw| raw.ulimit().to_string()).collect(),
+            mounted: template.mounted.iter().map(|path| path.to_bytes().to_vec()).collect(),
         };
         // With its length, so that a part of it is never taken for the whole.
         let sent = self.socket.write_all(&order.encode_length_delimited_to_vec());
@@ -133,8 +136,9 @@ impl Forked {
 
 /// Numbers the steps for both ends.
 fn steps(ulimits: &[RawUlimit]) -> impl Iterator<Item = Step> {
-    use Step::{Descriptors, Directory, Enter, Exec, Limits, Nice, Output, Session, User};
-    let of_all = [Enter, Session, Descriptors, Limits, User, Nice, Directory, Output, Exec];
+    use Step::{Descriptors, Directory, Enter, Exec, Limits, Mounted, Nice, Output, Session, User};
+    let of_all =
+        [Enter, Session, Descriptors, Limits, User, Nice, Directory, Mounted, Output, Exec];
     of_all.into_iter().chain(ulimits.iter().map(|ulimit| Step::Ulimit(ulimit.resource)))
 }
 
@@ -228,6 +232,8 @@ fn become_task(mut files: Vec<OwnedFd>, supervisor: Pid) -> Option<(Vec<OsString
         order.ulimits.iter().map(|text| Some(RawUlimit::from(&Ulimit::parse(text).ok()?)));
     let ulimits = ulimits.collect::<Option<Vec<_>>>()?;
     let cwd = CString::new(order.cwd).ok()?;
+    let mounted = order.mounted.into_iter().map(|path| CString::new(path).ok());
+    let mounted = mounted.collect::<Option<Vec<_>>>()?;
     let file = |at: usize| files.get(at).map_or(-1, AsRawFd::as_raw_fd);
     let context = ChildContext {
         cgroups: [3, 4, 5, 6, 7].map(file),
@@ -248,6 +254,7 @@ fn become_task(mut files: Vec<OwnedFd>, supervisor: Pid) -> Option<(Vec<OsString
         ulimits: ulimits.as_ptr(),
         ulimits_count: ulimits.len(),
         cwd: cwd.as_ptr(),
+        mounted: &raw const *mounted,
         programs: null(),
         argv: null(),
         envp: null(),

@@ -30,6 +30,8 @@ pub struct ProcessTemplate {
     path: String,
     pub(super) env: Vec<CString>,
     pub(super) cwd: CString,
+    /// The paths of the node that its container mounts.
+    pub(super) mounted: Vec<CString>,
     pub(super) user: Option<User>,
     pub(super) options: ProcessOptions,
     /// Those of `options`, as the kernel takes them.
@@ -73,6 +75,7 @@ impl ProcessTemplate {
             argv: strings(words)?,
             env: strings(variables.collect())?,
             cwd: CString::new(if cwd.is_empty() { "/" } else { cwd })?,
+            mounted: Vec::new(),
             user,
             options: options.clone(),
             ulimits: options.ulimits.iter().map(RawUlimit::from).collect(),
@@ -95,8 +98,10 @@ impl ProcessTemplate {
         self
     }
 
-    /// Runs the shim of a container instead.
-    pub fn through_shim(&mut self) -> Result<(), NulError> {
+    /// Runs the shim of a container instead, once the paths that the container mounts have answered.
+    pub fn through_shim(&mut self, mounted: &[String]) -> Result<(), NulError> {
+        self.mounted =
+            mounted.iter().map(|path| CString::new(&**path)).collect::<Result<_, _>>()?;
         // They are for the task, which may have fewer rights than the shim.
         self.options.nice = None;
         self.ulimits = Vec::new();

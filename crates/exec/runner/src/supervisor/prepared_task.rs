@@ -106,7 +106,8 @@ impl PreparedTask {
         if let Some(port) = &port {
             port.fill(&mut spec);
         }
-        let needs = Arc::new(Needs::new(&spec, &options.output, user.uid));
+        let mounted = mounted_paths(&spec);
+        let needs = Arc::new(Needs::new(&spec, &options.output, &mounted, user.uid));
         let expects_gpus = is_exclusive(&options) && start.closed.is_some();
         let has_script = options.slurm.as_ref().is_some_and(|job| !job.script.is_empty());
         let script_dir = has_script.then(|| host.script_dirs.dir(is_other_user.then_some(&user)));
@@ -162,7 +163,7 @@ impl PreparedTask {
             settings = task.settings(settings);
             container = Some(Arc::new(task));
             ProcessTemplate::new(&spec.command, &env, "", None, fence, &options)
-                .and_then(|mut template| template.through_shim().map(|()| template))
+                .and_then(|mut template| template.through_shim(&mounted).map(|()| template))
         } else {
             add_directories(staged, &mut spec.cwd, &mut of_daemon);
             let defaults = user::variables(&user, &spec.cwd).into_iter();
@@ -219,6 +220,12 @@ impl Warn {
 fn take_options(spec: &mut Task) -> Result<ProcessOptions, NotStarted> {
     let options = spec.process.take().map(|process| ProcessOptions::try_from(*process)).transpose();
     Ok(options.map_err(refused)?.unwrap_or_default())
+}
+
+/// The paths of the node that the container of a task mounts.
+fn mounted_paths(spec: &Task) -> Vec<String> {
+    let container = Container::from(spec.container.as_deref().cloned().unwrap_or_default());
+    container.paths_on_node().map(str::to_owned).collect()
 }
 
 fn is_exclusive(options: &ProcessOptions) -> bool {

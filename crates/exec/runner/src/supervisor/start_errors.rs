@@ -49,6 +49,7 @@ pub(super) fn directory_check(prepared: &PreparedTask, failure: &SpawnFailure) -
     match failure.step {
         Step::Directory if prepared.starts_in_own_directory => Check::Done,
         Step::Directory if errno == libc::ENOENT => Check::WantedForMissing,
+        Step::Mounted => Check::Wanted,
         Step::Directory | Step::Output | Step::Exec if is_file_server_error(errno) => Check::Wanted,
         _ => Check::Done,
     }
@@ -105,6 +106,7 @@ pub(super) fn classify(
         }
         Step::Exec => NotStarted::NotExecutable(format!("cannot execute `{program}`: {error}")),
         Step::Directory => directory_error(prepared, error),
+        Step::Mounted => start_error(format!("cannot reach a path that it mounts: {error}"), error),
         Step::Output => start_error(format!("cannot open its output file: {error}"), error),
         Step::Nice => start_error(format!("cannot set its nice value: {error}"), error),
         Step::Ulimit(resource) => {

@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use model::{Ending, FaultKind, NotStarted, StopCause, TaskSpec, UnfitFor};
+use model::{Ending, FaultKind, NotStarted, StopCause, TaskSpec, UnfitFor, Volume};
 use proto::supervisor::from_supervisor::Kind as Event;
 use testkit::Mount;
 
@@ -26,6 +26,13 @@ fn in_directory(cwd: &str) -> TaskSpec {
 fn with_output(path: &str, command: &[&str]) -> TaskSpec {
     let mut spec = task(command);
     spec.process.output.stdout = path.to_owned();
+    spec
+}
+
+fn with_volume(path: &str) -> TaskSpec {
+    let mut spec = task(&["true"]);
+    spec.container.rootfs = "/".to_owned();
+    spec.container.volumes = vec![Volume::parse(&format!("{path}:/data")).unwrap()];
     spec
 }
 
@@ -64,9 +71,10 @@ fn starts_in_a_home_that_hangs_are_given_up_while_other_tasks_go_on() {
     node.start(&at_home, &Vec::from_iter(1..=12));
     node.start(&with_output(&format!("{home}/bob/out"), &["true"]), &[13]);
     node.start(&task(&[&format!("{home}/eve/program")]), &[14]);
+    node.start(&with_volume(&format!("{home}/joe")), &[15]);
     assert_eq!(node.run(&task(&["true"]), 20).ending, Ending::Exited { code: 0 });
 
-    for index in 1..=14 {
+    for index in 1..=15 {
         let outcome = node.end(index);
         assert!(outcome.is_unreachable() && outcome.is_transient(), "{outcome:?}");
         assert!(outcome.started_us == 0 && !node.started.contains_key(&attempt(index)));
@@ -81,15 +89,10 @@ fn starts_in_a_home_that_hangs_are_given_up_while_other_tasks_go_on() {
 
 #[test]
 fn a_home_that_returns_errors_is_a_fault_of_the_node() {
-    for has_output in [false, true] {
+    for needing in [in_directory, with_volume, |path: &str| with_output(path, &["true"])] {
         let mut node = Node::with_own_mounts();
         let (home, _) = hanging_home(&node);
-        let spec = if has_output {
-            with_output(&format!("{home}/ann/out"), &["true"])
-        } else {
-            in_directory(&format!("{home}/ann"))
-        };
-        assert!(node.run(&spec, 1).is_unreachable());
+        assert!(node.run(&needing(&format!("{home}/ann")), 1).is_unreachable());
         assert_eq!(
             reports(&node),
             [(FaultKind::DirectoryFails, UnfitFor::Directory(home.clone()))]

@@ -34,10 +34,11 @@ pub(super) struct Needs {
 }
 
 impl Needs {
-    pub(super) fn new(spec: &Task, output: &OutputFiles, uid: u32) -> Needs {
-        // The paths of a container are not those of the node.
+    /// `mounted` are the paths of the node that its container mounts.
+    pub(super) fn new(spec: &Task, output: &OutputFiles, mounted: &[String], uid: u32) -> Needs {
+        // The other paths of a container are not those of the node, and its shim starts in `/`.
         if spec.container.is_some() {
-            return Needs { uid, directories: Vec::new() };
+            return Needs { uid, directories: [&["/".to_owned()], mounted].concat() };
         }
         let cwd = if spec.cwd.starts_with('/') { spec.cwd.as_str() } else { "/" };
         let files = spec.command.first().into_iter().chain([&output.stdout, &output.stderr]);
