@@ -27,6 +27,10 @@ impl JobSpec {
         for task in self.tasks.iter_mut().filter(|task| task.is_aimed(has_each_node)) {
             if !aim.nodes.is_empty() {
                 task.nodes.names.clone_from(&aim.nodes);
+                // Whoever names a node wants the task to run there, so its absence is no success.
+                if let Some(each) = &mut task.each_node {
+                    each.allow_absent = false;
+                }
             }
             if aim.allow_drained {
                 task.nodes.allow_drained = true;
@@ -73,6 +77,7 @@ impl TaskSpec {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::EachNode;
 
     fn names_after_aim(each_node: [bool; 2]) -> Vec<Vec<String>> {
         let task = |is_on_each: bool| {
@@ -84,6 +89,19 @@ mod tests {
         let mut job = JobSpec { tasks: each_node.map(task).into(), ..JobSpec::default() };
         job.aim(&Aim { nodes: vec!["delta".to_owned()], ..Aim::default() });
         job.tasks.iter().map(|task| task.nodes.names.clone()).collect()
+    }
+
+    #[test]
+    fn a_node_that_is_aimed_at_may_not_be_absent() {
+        let allows_absent = |aim: Aim| {
+            let each = EachNode { allow_absent: true, ..EachNode::default() };
+            let task = TaskSpec { each_node: Some(each.into()), ..TaskSpec::new(Vec::new()) };
+            let mut job = JobSpec { tasks: vec![task], ..JobSpec::default() };
+            job.aim(&aim);
+            job.tasks[0].each_node.as_ref().unwrap().allow_absent
+        };
+        assert!(!allows_absent(Aim { nodes: vec!["delta".to_owned()], ..Aim::default() }));
+        assert!(allows_absent(Aim { allow_drained: true, ..Aim::default() }));
     }
 
     #[test]
