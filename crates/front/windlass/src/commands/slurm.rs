@@ -72,7 +72,8 @@ pub(crate) fn execute(Args { command: Command::Link { dir } }: &Args) -> Result<
     Ok(0)
 }
 
-/// The line whose settings apply to the links.
+/// The line whose settings apply to the links. It begins with the link that was called.
 pub(crate) fn line() -> Vec<OsString> {
-    ["windlass", "slurm", "link", "."].map(OsString::from).into()
+    let program = std::env::args_os().next().unwrap_or_default();
+    vec![program, "slurm".into(), "link".into(), ".".into()]
 }

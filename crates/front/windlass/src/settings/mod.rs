@@ -20,7 +20,8 @@ mod variables;
 mod tests;
 
 use std::cell::OnceCell;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
+use std::path::Path;
 
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
@@ -35,6 +36,8 @@ use tree::Tree;
 
 /// The command whose settings Slurm's commands use.
 const SLURM: &str = "slurm";
+/// Those of Slurm's commands that only read.
+const SLURM_READERS: [&str; 4] = ["squeue", "sinfo", "sacct", "seff"];
 /// The commands that go on without the user's file while its file system hangs or is stale. Others would do something
 /// else than the user has set, and so wait or fail.
 const WITHOUT_HOME: [&str; 10] =
@@ -68,7 +71,7 @@ pub(crate) fn command_line<C: OnDemand>(
         && let Some(files) = files.get()
     {
         settings.check_faults()?;
-        settings.check_user_file(files)?;
+        settings.check_user_file(files, &words[0])?;
     }
     let matches = parsed.matches.map_err(not_parsed)?;
     Ok(C::from_arg_matches(&matches).unwrap_or_else(|error| error.exit()))
@@ -104,13 +107,13 @@ impl Settings {
     }
 
     /// Keeps a command from silently calling another node than the user's file names.
-    fn check_user_file(&self, files: &Files) -> Result<(), Failure> {
+    fn check_user_file(&self, files: &Files, program: &OsStr) -> Result<(), Failure> {
         let user_file = paths::files(self.named.file.as_deref()).pop();
         let Some(user_file) = user_file.filter(paths::File::is_of_user) else { return Ok(()) };
         let has_variable = matches!(self.source_of_node, Some(Source::Variable(_)));
 
         let Some(Text { name, content: Err(error) }) = &files.unavailable else {
-            let is_of_user = |name: &String| user_file.path == std::path::Path::new(name);
+            let is_of_user = |name: &String| user_file.path == Path::new(name);
             let names_node =
                 matches!(&self.source_of_node, Some(Source::File { name, .. }) if is_of_user(name));
             if !has_variable {
@@ -131,12 +134,28 @@ impl Settings {
         if is_down {
             return Err(Failure::new(what).hint("name the node with `--node ADDR`"));
         }
-        if own_node::is_remembered(&user_file.path) {
-            return Err(Failure::new(format!("{what}; they name the node that you use"))
-                .hint("name it in WINDLASS_NODE meanwhile"));
+        let refusal = |why: &str| {
+            Failure::new(format!("{what}; {why}")).hint("name it in WINDLASS_NODE meanwhile")
+        };
+        match own_node::recall(&user_file.path) {
+            Some(true) => Err(refusal("they name the node that you use")),
+            None if self.changes_runs(program) => {
+                Err(refusal("they may name the node that you use"))
+            }
+            Some(false) if self.named.command == SLURM => Ok(()),
+            _ => {
+                out::note(format!("warning: {what}; calling the default node of this machine"));
+                Ok(())
+            }
         }
-        out::note(format!("warning: {what}; calling the default node of this machine"));
-        Ok(())
+    }
+
+    /// Whether a command that goes on without the home can do more than read.
+    fn changes_runs(&self, program: &OsStr) -> bool {
+        match self.named.command.as_str() {
+            SLURM => !SLURM_READERS.iter().any(|reader| Path::new(program).ends_with(reader)),
+            command => command == "cancel",
+        }
     }
 }
 

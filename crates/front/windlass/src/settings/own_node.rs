@@ -1,11 +1,11 @@
-//! Remembers, outside of the home directory, that the user's file of settings names a node.
+//! Remembers, outside of the home directory, whether the user's file of settings names a node.
 //!
 //! While that file cannot be read, a command must not take the machine's node for the user's: the same numbers
-//! mean other runs there. Only an empty file is kept, so whoever forges it can cause no more than a refusal.
+//! mean other runs there. The note is the target of a link, one for each user. Another user's link counts as none.
 
 use std::fs;
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{MetadataExt, symlink};
 use std::path::{Path, PathBuf};
 
 use rustix::process::geteuid;
@@ -16,20 +16,27 @@ const DIR: &str = "/var/tmp";
 
 /// Notes whether the settings in this file name a node.
 pub(super) fn remember(settings: &Path, names_node: bool) {
-    // Without the note, a command still warns that it cannot read the file.
-    let _ = if names_node {
-        fs::File::create_new(path(settings)).map(drop)
-    } else {
-        fs::remove_file(path(settings))
-    };
+    if recall(settings) != Some(names_node) {
+        // Without the note, no command changes anything at a node that may be the wrong one.
+        let _ = fs::remove_file(link());
+        let _ = symlink(note(settings, names_node), link());
+    }
 }
 
-/// Whether they did when they were last read on this machine.
-pub(super) fn is_remembered(settings: &Path) -> bool {
-    path(settings).symlink_metadata().is_ok_and(|note| note.uid() == geteuid().as_raw())
+/// Whether they did when they were last read on this machine; `None` if that is not known.
+pub(super) fn recall(settings: &Path) -> Option<bool> {
+    if link().symlink_metadata().ok()?.uid() != geteuid().as_raw() {
+        return None;
+    }
+    let target = link().read_link().ok()?;
+    [true, false].into_iter().find(|names_node| target == note(settings, *names_node))
 }
 
-fn path(settings: &Path) -> PathBuf {
+fn link() -> PathBuf {
+    Path::new(DIR).join(format!("windlass-node-of-{}", geteuid().as_raw()))
+}
+
+fn note(settings: &Path, names_node: bool) -> PathBuf {
     let hash = hex::encode(&Sha256::digest(settings.as_os_str().as_bytes())[..8]);
-    Path::new(DIR).join(format!("windlass-own-node-{}-{hash}", geteuid().as_raw()))
+    format!("{}-{hash}", if names_node { "own" } else { "default" }).into()
 }

@@ -22,10 +22,11 @@ fn site() -> Site {
     site
 }
 
-/// Starts a script that runs after `setup` in a mount namespace of its own, with the home `home`.
+/// Starts a script that runs after `setup` in a mount namespace of its own, with the home `home` and its own `/var/tmp`.
 fn start(site: &Site, setup: &str, script: &str) -> impl FnOnce() -> CommandOutput + use<> {
     let script = script.replace("windlass", &testkit::binary().display().to_string());
-    let prepare = "unset WINDLASS_CONFIG XDG_CONFIG_HOME XDG_STATE_HOME; export HOME=$PWD/home";
+    let prepare = "unset WINDLASS_CONFIG XDG_CONFIG_HOME XDG_STATE_HOME; export HOME=$PWD/home
+        mkdir -p notes; mount --bind notes /var/tmp";
     let mut shell = site.shell(r#"exec timeout -s KILL 60 unshare -m bash -ec "$SCRIPT""#);
     shell.env("SCRIPT", format!("{prepare}; {setup}; {script}"));
     let child = shell.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
@@ -56,14 +57,20 @@ fn a_stale_home_does_not_lead_to_another_node_than_its_settings_name() {
     let stale = format!("{HANG}; exec 9>&-");
     assert_eq!(done(start(&site, &stale, "squeue -h -j 1 -o %i")()), "1\n");
 
+    // Without a network, nothing could reach a default node.
+    let unnamed = "unset WINDLASS_NODE; unshare -n";
+    let when_stale = |script: &str| start(&site, &stale, &format!("{unnamed} {script}"))();
+    for script in ["scancel 1", "scontrol hold 1", "windlass cancel 1"] {
+        refused(when_stale(script), "they may name the node");
+    }
+    refused(when_stale("squeue"), "calling the default node");
+
     let settings = "home/.config/windlass/windlass.yaml";
     write(&site, settings, &format!("node: {}\n", site.api()));
     done(start(&site, "unset WINDLASS_NODE", "squeue")());
-    // Without a network, nothing could reach a default node.
-    let unnamed = "unset WINDLASS_NODE; unshare -n";
-    refused(start(&site, &stale, &format!("{unnamed} scancel 1"))(), "they name the node");
+    refused(when_stale("squeue"), "they name the node");
 
     write(&site, settings, "");
     start(&site, "true", &format!("{unnamed} squeue"))();
-    refused(start(&site, &stale, &format!("{unnamed} squeue"))(), "calling the default node");
+    refused(when_stale("windlass cancel 1"), "calling the default node");
 }
