@@ -5,7 +5,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use serde_json::Value;
-use testkit::{text, unique_addr, until};
+use testkit::{text, unique_addr, until, write_script};
 
 use crate::harness::{Harness, Node};
 
@@ -152,6 +152,14 @@ fn a_rehearsal_shows_the_cluster_and_does_nothing() {
     succeed(&harness, &a, &format!("alert set ops http://{}/", unique_addr()));
     harness.ask(&a, &["run", "--on-failure", "ops", "--", "false"]);
     until("the alert has failed", || a.log().contains("a webhook has failed"));
+    // The provider notes which daemon calls it, and each look of the watch takes the number of a run.
+    let provider = "echo $PPID >> $HOME/callers; test $1 = list";
+    write_script(&harness.path("bin/windlass-provider-noted"), provider);
+    succeed(&harness, &a, "pool add p --provider noted --min 1 --max 1 --cpus 1 --memory 1GiB");
+    let watch = "{name: load, params: {file: {}}, watch: {task: list, param: file, every: 1s},
+        tasks: [{name: list, script: 'true'}, {name: load, script: 'true'}]}";
+    std::fs::write(harness.path("load.yaml"), watch).unwrap();
+    succeed(&harness, &a, "apply load.yaml");
     succeed(&harness, &a, "cluster snapshot save cluster.snap");
 
     restore(&harness, &["--rehearse"]);
@@ -159,12 +167,13 @@ fn a_rehearsal_shows_the_cluster_and_does_nothing() {
     let mut up = harness.windlass();
     up.args(["up", "--name", "r", "--api", "127.0.0.1:0", "--lease", "1s", "--log", "info"]);
     up.args(["--peer", "127.0.0.1:0", "--seed", live, "--on-leader", "touch led"]);
+    up.arg("--forward").arg(format!("file://{}", harness.path("archive").display()));
     let mut r = harness.start_command(up, "r");
     assert_eq!(r.ready["peer"], "");
     assert!(succeed(&harness, &r, "cluster status").contains("a rehearsal"));
     assert_eq!(harness.json(&r, &["cluster", "status"]).unwrap()["rehearsal"], true);
     let queued = succeed(&harness, &r, "run -d --on r -- touch ran");
-    for run in [placed, queued] {
+    for run in [&placed, &queued] {
         let why = succeed(&harness, &r, &format!("why {}", run.trim()));
         assert!(why.contains("this is the rehearsal of a restore"), "{why}");
     }
@@ -188,6 +197,13 @@ fn a_rehearsal_shows_the_cluster_and_does_nothing() {
     assert_eq!(last_tick(&r), at_r);
     assert!(!harness.path("ran").exists() && !harness.path("led").exists());
     assert!(!r.log().contains("webhook"), "{}", r.log());
+    let number = |printed: &str| printed.trim().parse::<u64>().unwrap();
+    assert_eq!(number(&succeed(&harness, &r, "run -d -- true")), number(&queued) + 1);
+    let callers = std::fs::read_to_string(harness.path("callers")).unwrap();
+    let has_called = |node: &Node| callers.lines().any(|pid| node.ready["pid"] == number(pid));
+    assert!(has_called(&a) && !has_called(&r), "{callers}");
+    let status = harness.json(&r, &["node", "status"]).unwrap();
+    assert!(status["node"]["name"] == "r" && status["node"]["forwarding"].is_null(), "{status}");
 
     r.stop();
     let mut join = harness.windlass();
