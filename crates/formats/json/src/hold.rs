@@ -56,26 +56,17 @@ pub struct SetTimeout {
     pub actor: Option<String>,
 }
 
-/// The new limit of an array.
+/// New settings of a run. Those that are left out stay as they are.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct SetArrayLimit {
-    /// How many of its elements may be placed at once; 0 for no limit.
-    #[schema(value_type = u32, example = 10)]
+#[serde(default, deny_unknown_fields)]
+pub struct UpdateRun {
+    /// How long an attempt may run from its start, in milliseconds; 0 for no limit.
+    pub timeout_ms: Option<u64>,
+    /// How many elements of its only array may be placed at once; 0 for no limit. Elements that have started continue.
+    #[schema(example = 10)]
     pub parallel_max: Option<u32>,
-    /// A human-readable reason.
-    #[schema(max_length = 1000)]
-    pub reason: Option<String>,
-    /// Who makes the request, as `user:NAME`. Only used with the token of the data directory.
-    pub actor: Option<String>,
-}
-
-/// The new dependencies of a run.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct SetAfter {
-    /// The runs that it waits for from now on. If there are none, it no longer waits.
-    #[schema(value_type = Vec<After>, max_items = 1000)]
+    /// The runs that it waits for from now on. It must have one task, of which no element has been placed.
+    #[schema(max_items = 1000)]
     pub after: Option<Vec<After>>,
     /// A human-readable reason.
     #[schema(max_length = 1000)]

@@ -88,7 +88,7 @@ pub use forwarded::Forwarded;
 pub use generated::*;
 pub use graph::{Approve, Graph, GraphOfRun, GraphTask};
 pub use history::{History, PastRun};
-pub use hold::{Hold, Release, SetAfter, SetArrayLimit, SetPriority, SetTimeout};
+pub use hold::{Hold, Release, SetPriority, SetTimeout, UpdateRun};
 pub use import::{Import, ImportNote, ImportedJob};
 pub use job::{Job, Keep, Retention};
 pub use keep::KeepRun;

@@ -246,7 +246,7 @@ fn is_idempotent(command: &Kind) -> bool {
         Kind::ShiftTime(_) | Kind::ReopenTicks(_) | Kind::RecallTicks(_) => true,
         Kind::SetPool(_) | Kind::SetShares(_) | Kind::SetQuota(_) | Kind::KeepRun(_) => true,
         Kind::HoldRun(_) | Kind::ReleaseRun(_) | Kind::SetPriority(_) | Kind::SetTimeout(_) => true,
-        Kind::SetArrayLimit(_) => true,
+        Kind::UpdateRun(update) => update.after.is_none(),
         Kind::ApplyJobs(apply) => apply.jobs.iter().all(|job| job.if_version.is_none()),
         Kind::PauseSchedule(_) | Kind::EndWebhook(_) | Kind::SetSecret(_) | Kind::SetLock(_) => {
             true

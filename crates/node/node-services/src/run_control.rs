@@ -3,6 +3,8 @@
 //! Holds and priorities apply to whole runs, because the state machine keeps them once for each run. They
 //! do not affect elements that have started.
 
+use std::sync::Arc;
+
 use model::{After, Cause, Hinted, JobSpec, Refused, RunId};
 use node_cluster::commit::{Committer, check_lengths, unexpected};
 use node_cluster::read::StateReader;
@@ -10,13 +12,27 @@ use proto::api::{Canceled, HeldRun, ReleasedRun};
 use proto::peer::Held;
 use proto::record::command::Kind;
 use proto::record::{self, HoldRun, ReleaseRun, SetPriority};
-use query::{HistoryReader, Resolved};
+use query::{HistoryReader, Resolved, View};
 use state_machine::Answer;
 
 use crate::submit::{ELEMENT_LOOKUPS_MAX, links};
 
 /// The highest priority.
 const PRIORITY_MAX: u32 = 100;
+
+/// How errors name a [`RunUpdate`].
+const UPDATE: &str = "update";
+
+/// New settings of a run. Those that are `None` stay as they are.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct RunUpdate {
+    /// How long an attempt may run; 0 for no limit.
+    pub timeout_ms: Option<u64>,
+    /// How many elements of its array may be placed at once; 0 for no limit.
+    pub parallel_max: Option<u32>,
+    /// The runs that it waits for.
+    pub after: Option<Vec<After>>,
+}
 
 /// Changes runs that have not ended.
 #[derive(Clone, Copy)]
@@ -213,28 +229,9 @@ impl RunControl<'_> {
         may_raise: bool,
         because: Cause,
     ) -> Result<RunId, Refused> {
-        if timeout_ms > model::job::limits::DURATION_MS_MAX {
-            return Err(Refused::invalid("timeout_ms: exceeds the maximum timeout"));
-        }
         let what = "change the timeout of";
         let run = self.run_to_change(id, what, &because).await?;
-
-        let view = self.state.view().await?;
-        let keeps_timeout = |node: &model::NodeId| {
-            view.state
-                .node(*node)
-                .is_some_and(|node| !node.capabilities().contains(model::Capabilities::EXEC))
-        };
-        let unable = view.state.run(run).and_then(|run| {
-            let attempts = run.tasks.iter().flat_map(|task| task.live.values());
-            attempts.map(|live| live.node).find(keeps_timeout)
-        });
-        if let Some(node) = unable {
-            let name = view.node_name(node);
-            return Err(Refused::conflict(format!(
-                "it runs on {name}, which is a processor, and keeps the timeout that it was given"
-            )));
-        }
+        check_timeout(&*self.state.view().await?, run, timeout_ms)?;
 
         let set = record::SetTimeout {
             run: run.0,
@@ -246,63 +243,64 @@ impl RunControl<'_> {
         self.commit_for_run(run, what, Kind::SetTimeout(set)).await.map(|_| run)
     }
 
-    /// Changes how many elements of the array that `id` refers to may be placed at once, and returns the run.
-    pub async fn set_array_limit(
+    /// Makes all changes of `update` to the run that `id` refers to, or none. Returns the run.
+    pub async fn update(
         &self,
         id: &str,
-        parallel_max: u32,
+        update: RunUpdate,
+        may_raise: bool,
         because: Cause,
     ) -> Result<RunId, Refused> {
-        let what = "change the limit of";
-        let run = self.run_to_change(id, what, &because).await?;
-        let set = record::SetArrayLimit {
-            run: run.0,
-            parallel_max,
-            because: Some(because.into()),
-            from: self.committer.source(),
-        };
-        self.commit_for_run(run, what, Kind::SetArrayLimit(set)).await.map(|_| run)
-    }
-
-    /// Replaces the runs that the run of `id` waits for, and returns that run.
-    pub async fn set_after(
-        &self,
-        id: &str,
-        after: Vec<After>,
-        because: Cause,
-    ) -> Result<RunId, Refused> {
-        let what = "change the dependencies of";
-        let run = self.run_to_change(id, what, &because).await?;
+        let RunUpdate { timeout_ms, parallel_max, after } = update;
+        let run = self.run_to_change(id, UPDATE, &because).await?;
 
         // What has ended is looked up again if more ends before the commit.
-        let mut lookups_left = after.len() + ELEMENT_LOOKUPS_MAX as usize;
+        let mut lookups_left = after.as_ref().map_or(0, Vec::len) + ELEMENT_LOOKUPS_MAX as usize;
         loop {
             let view = self.state.view().await?;
-            let live = view.state.run(run).ok_or_else(|| Refused::has_ended(run, what))?;
-            let mut spec = JobSpec::clone(&live.spec);
-            spec.set_after(after.clone());
-            if let Some(fault) = spec.faults().iter().find(|fault| fault.field == "after") {
-                return Err(Refused::invalid(fault.to_string()));
+            let live = view.state.run(run).ok_or_else(|| Refused::has_ended(run, UPDATE))?;
+            if let Some(timeout_ms) = timeout_ms {
+                check_timeout(&view, run, timeout_ms)?;
             }
+            let after = match &after {
+                Some(after) => Some(self.new_after(&view, &live.spec, after).await?),
+                None => None,
+            };
 
-            let ended = links::ended_runs(&view, self.history, &spec).await?;
-            let broken =
-                self.history.read(|history| query::broken_after(&view, history, &spec)).await?;
-            let set = record::SetAfter {
+            let update = record::UpdateRun {
                 run: run.0,
-                after: after.iter().map(Into::into).collect(),
-                ended,
-                broken,
+                timeout_ms,
+                may_raise,
+                parallel_max,
+                after,
                 because: Some(because.clone().into()),
                 from: self.committer.source(),
             };
-            match self.committer.commit(Kind::SetAfter(set)).await {
+            match self.committer.commit(Kind::UpdateRun(update)).await {
                 Err(Refused::NotFound(..) | Refused::Overloaded { .. }) if lookups_left > 0 => {
                     lookups_left -= 1
                 }
                 answer => return answer.map(|_| run),
             }
         }
+    }
+
+    /// Checks the runs that a job is to wait for, and looks up what of them has ended.
+    async fn new_after(
+        &self,
+        view: &Arc<View>,
+        job: &JobSpec,
+        after: &[After],
+    ) -> Result<record::NewAfter, Refused> {
+        let mut job = job.clone();
+        job.set_after(after.to_vec());
+        if let Some(fault) = job.faults().iter().find(|fault| fault.field == "after") {
+            return Err(Refused::invalid(fault.to_string()));
+        }
+
+        let ended = links::ended_runs(view, self.history, &job).await?;
+        let broken = self.history.read(|history| query::broken_after(view, history, &job)).await?;
+        Ok(record::NewAfter { runs: after.iter().map(Into::into).collect(), ended, broken })
     }
 
     async fn run_to_change(&self, id: &str, what: &str, because: &Cause) -> Result<RunId, Refused> {
@@ -323,4 +321,27 @@ impl RunControl<'_> {
             answer => answer,
         }
     }
+}
+
+/// Refuses a timeout that is too long, or that the node of an attempt could not follow.
+fn check_timeout(view: &View, run: RunId, timeout_ms: u64) -> Result<(), Refused> {
+    if timeout_ms > model::job::limits::DURATION_MS_MAX {
+        return Err(Refused::invalid("timeout_ms: exceeds the maximum timeout"));
+    }
+
+    let keeps_timeout = |node: &model::NodeId| {
+        let node = view.state.node(*node);
+        node.is_some_and(|node| !node.capabilities().contains(model::Capabilities::EXEC))
+    };
+    let unable = view.state.run(run).and_then(|run| {
+        let attempts = run.tasks.iter().flat_map(|task| task.live.values());
+        attempts.map(|live| live.node).find(keeps_timeout)
+    });
+    if let Some(node) = unable {
+        let name = view.node_name(node);
+        return Err(Refused::conflict(format!(
+            "it runs on {name}, which is a processor, and keeps the timeout that it was given"
+        )));
+    }
+    Ok(())
 }

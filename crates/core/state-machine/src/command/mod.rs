@@ -30,8 +30,6 @@ pub(crate) mod remove_node;
 pub(crate) mod report;
 pub(crate) mod schedule;
 pub(crate) mod secret;
-pub(crate) mod set_after;
-pub(crate) mod set_array_limit;
 pub(crate) mod set_priority;
 pub(crate) mod set_timeout;
 pub(crate) mod sharing;
@@ -40,6 +38,7 @@ pub(crate) mod signal;
 pub(crate) mod submit_job;
 pub(crate) mod ticks;
 pub(crate) mod token;
+pub(crate) mod update_run;
 pub(crate) mod webhook;
 
 use model::NodeId;

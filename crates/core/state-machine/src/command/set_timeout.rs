@@ -17,9 +17,14 @@ pub(crate) fn apply(
     context: &mut Context,
     set: &SetTimeout,
 ) -> Result<Answer, Refusal> {
-    let id = RunId(set.run);
     check(state, context.now_ms, set)?;
+    change(state, context, set);
+    Ok(Answer::Done)
+}
 
+/// Makes a change that [`check`] has allowed.
+pub(super) fn change(state: &mut State, context: &mut Context, set: &SetTimeout) {
+    let id = RunId(set.run);
     // Only a decoded run can leave the queue, which is also ordered by timeouts.
     state.run_mut(id);
     state.remove_from_queue(id);
@@ -43,11 +48,10 @@ pub(crate) fn apply(
     let because = set.because.clone().unwrap_or_default();
     let on = format!("{id} to {time}");
     context.record_change(Change::new(Action::SetTimeout, on, &because, set.from.as_ref()));
-    Ok(Answer::Done)
 }
 
 /// Refuses a longer timeout without the right to raise it, and any change after the old timeout has passed.
-fn check(state: &State, now_ms: u64, set: &SetTimeout) -> Result<(), Refusal> {
+pub(super) fn check(state: &State, now_ms: u64, set: &SetTimeout) -> Result<(), Refusal> {
     let id = RunId(set.run);
     let run = state.run(id).ok_or(Refusal::UnknownRun { run: id })?;
     let limit_ms = |timeout_ms| if timeout_ms == 0 { u64::MAX } else { timeout_ms };

@@ -92,13 +92,11 @@ pub(crate) enum Step {
         run: u8,
         priority: u8,
     },
-    SetArrayLimit {
+    UpdateRun {
         run: u8,
-        most: u8,
-    },
-    SetAfter {
-        run: u8,
-        after: Option<u8>,
+        timeout_s: Option<u8>,
+        most: Option<u8>,
+        after: Option<Option<u8>>,
     },
     Wait {
         ms: u16,
@@ -165,8 +163,8 @@ pub(crate) fn step() -> impl Strategy<Value = Step> {
         1 => (any::<u8>(), 49..102u8)
             .prop_map(|(run, priority)| Step::SetPriority { run, priority }),
         1 => prop_oneof![
-            (any::<u8>(), 0..4u8).prop_map(|(run, most)| Step::SetArrayLimit { run, most }),
-            any::<(u8, Option<u8>)>().prop_map(|(run, after)| Step::SetAfter { run, after }),
+            (any::<(u8, Option<u8>)>(), proptest::option::of(0..4u8), any::<Option<Option<u8>>>())
+                .prop_map(|((run, timeout_s), most, after)| Step::UpdateRun { run, timeout_s, most, after }),
         ],
         2 => (0..600u16).prop_map(|ms| Step::Wait { ms }),
         1 => prop_oneof![
@@ -479,19 +477,22 @@ pub(crate) fn set_priority(state: &State, run: u8, priority: u8) -> Kind {
     Kind::SetPriority(record::SetPriority { run, priority, ..Default::default() })
 }
 
-pub(crate) fn set_array_limit(state: &State, run: u8, most: u8) -> Kind {
-    let run = some_run(state, run);
-    Kind::SetArrayLimit(record::SetArrayLimit {
-        run,
-        parallel_max: most.into(),
+pub(crate) fn update_run(
+    state: &State,
+    run: u8,
+    timeout_s: Option<u8>,
+    most: Option<u8>,
+    after: Option<Option<u8>>,
+) -> Kind {
+    let awaited = |run| proto::job::After { run: some_run(state, run), ..Default::default() };
+    let runs = after.map(|after| Vec::from_iter(after.map(awaited)));
+    Kind::UpdateRun(record::UpdateRun {
+        run: some_run(state, run),
+        timeout_ms: timeout_s.map(|seconds| u64::from(seconds) * 1000),
+        parallel_max: most.map(u32::from),
+        after: runs.map(|runs| record::NewAfter { runs, ..Default::default() }),
         ..Default::default()
     })
-}
-
-pub(crate) fn set_after(state: &State, run: u8, after: Option<u8>) -> Kind {
-    let awaited = |run| proto::job::After { run: some_run(state, run), ..Default::default() };
-    let after = Vec::from_iter(after.map(awaited));
-    Kind::SetAfter(record::SetAfter { run: some_run(state, run), after, ..Default::default() })
 }
 
 pub(crate) fn cancel(state: &State, run: u8, first: u8, last: u8) -> Kind {

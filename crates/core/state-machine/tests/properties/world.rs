@@ -10,8 +10,8 @@ use state_machine::{Action, Answer, Assigned, Event, RaisedAlert, State, Timer};
 use crate::naive;
 use crate::steps::{
     Step, cancel, create_token, drain, end_recovery, hold, keep, lose, place, recover, register,
-    reject_unplaceable, release, remove, report, rerun, resume, revoke_token, set_after,
-    set_array_limit, set_condition, set_member, set_member_key, set_priority, submit, with_old_key,
+    reject_unplaceable, release, remove, report, rerun, resume, revoke_token, set_condition,
+    set_member, set_member_key, set_priority, submit, update_run, with_old_key,
 };
 use crate::store::{Store, created};
 
@@ -250,8 +250,9 @@ impl World {
             Step::Hold { run } => Some(hold(&self.state, run)),
             Step::Release { run } => Some(release(&self.state, run)),
             Step::Keep { run, undo } => Some(keep(&self.state, run, undo)),
-            Step::SetArrayLimit { run, most } => Some(set_array_limit(&self.state, run, most)),
-            Step::SetAfter { run, after } => Some(set_after(&self.state, run, after)),
+            Step::UpdateRun { run, timeout_s, most, after } => {
+                Some(update_run(&self.state, run, timeout_s, most, after))
+            }
             Step::SetPriority { run, priority } => Some(set_priority(&self.state, run, priority)),
             Step::Leap { ms } => return self.leap(ms.into()),
             Step::Shift { ms } => return self.shift(ms.into()),

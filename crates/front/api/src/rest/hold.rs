@@ -3,8 +3,8 @@
 use axum::Json;
 use axum::extract::State;
 use json::{
-    HeldRuns, Hold, PrioritySet, Release, ReleasedRuns, SetAfter, SetArrayLimit, SetPriority,
-    SetTimeout, TimeoutSet, UpdatedRun,
+    HeldRuns, Hold, PrioritySet, Release, ReleasedRuns, SetPriority, SetTimeout, TimeoutSet,
+    UpdateRun, UpdatedRun,
 };
 use model::job::Fault;
 use proto::api;
@@ -111,53 +111,33 @@ pub(super) async fn set_timeout(
     Ok(Json((&rest.service.set_timeout(&caller, request).await?).into()))
 }
 
-/// Change how many elements of an array run at once
+/// Change several settings of a run at once
 ///
-/// Elements that have started continue, also if they are more than the new limit allows.
-#[utoipa::path(post, path = "/v1/runs/{id}/array-limit", tag = "runs", operation_id = "set_array_limit",
+/// If one change is refused, none is made.
+#[utoipa::path(post, path = "/v1/runs/{id}/update", tag = "runs", operation_id = "update_run",
     params(("id" = String, Path, description = "A run's number, `last`, or a job's name")),
-    request_body = SetArrayLimit,
-    responses((status = 200, description = "The array has the limit", body = UpdatedRun),
-        (status = 409, description = "The run has ended, or is not a single array", body = super::Problem, content_type = "application/problem+json")))]
-pub(super) async fn set_array_limit(
+    request_body = UpdateRun,
+    responses((status = 200, description = "The run has the settings", body = UpdatedRun),
+        (status = 409, description = "The run has ended, or one of the changes does not suit it", body = super::Problem, content_type = "application/problem+json")))]
+pub(super) async fn update_run(
     State(rest): State<Rest>,
     caller: Caller,
     id: Id,
-    body: Body<SetArrayLimit>,
+    body: Body<UpdateRun>,
 ) -> Result<Json<UpdatedRun>, Problem> {
-    let SetArrayLimit { parallel_max, reason, actor } = body.validated()?;
-    let request = api::SetArrayLimitRequest {
+    let UpdateRun { timeout_ms, parallel_max, after, reason, actor } = body.validated()?;
+    let after = after.map(|after| api::AwaitedRuns {
+        runs: after.into_iter().map(|one| (&model::After::from(one)).into()).collect(),
+    });
+    let request = api::UpdateRunRequest {
         id: id.0,
-        parallel_max: parallel_max.ok_or_else(|| missing("parallel_max"))?,
+        timeout_ms,
+        parallel_max,
+        after,
         reason: reason.unwrap_or_default(),
         actor: actor.unwrap_or_default(),
     };
-    Ok(Json((&rest.service.set_array_limit(&caller, request).await?).into()))
-}
-
-/// Change the runs that a run waits for
-///
-/// The run must have one task, of which no element has been placed.
-#[utoipa::path(post, path = "/v1/runs/{id}/after", tag = "runs", operation_id = "set_after",
-    params(("id" = String, Path, description = "A run's number, `last`, or a job's name")),
-    request_body = SetAfter,
-    responses((status = 200, description = "The run has the dependencies", body = UpdatedRun),
-        (status = 409, description = "The run has started, or would wait for itself", body = super::Problem, content_type = "application/problem+json")))]
-pub(super) async fn set_after(
-    State(rest): State<Rest>,
-    caller: Caller,
-    id: Id,
-    body: Body<SetAfter>,
-) -> Result<Json<UpdatedRun>, Problem> {
-    let SetAfter { after, reason, actor } = body.validated()?;
-    let after = after.ok_or_else(|| missing("after"))?;
-    let request = api::SetAfterRequest {
-        id: id.0,
-        after: after.into_iter().map(|one| (&model::After::from(one)).into()).collect(),
-        reason: reason.unwrap_or_default(),
-        actor: actor.unwrap_or_default(),
-    };
-    Ok(Json((&rest.service.set_after(&caller, request).await?).into()))
+    Ok(Json((&rest.service.update_run(&caller, request).await?).into()))
 }
 
 fn missing(field: &str) -> Problem {

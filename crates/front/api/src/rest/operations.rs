@@ -79,7 +79,7 @@ operations! {
         files::list, files::upload,
         graph::get, graph::approve,
         hold::hold, hold::release, hold::set_priority, hold::set_timeout,
-        hold::set_array_limit, hold::set_after,
+        hold::update_run,
         job::grid, job::latest, job::changed_files,
         job_file::plan,
         jobs::list, jobs::apply, jobs::get, jobs::start, jobs::remove,

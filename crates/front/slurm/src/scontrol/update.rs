@@ -3,8 +3,7 @@
 use client::Client;
 use client::failure::Failure;
 use proto::api::{
-    ListSlurmJobsRequest, RunOwner, SetAfterRequest, SetArrayLimitRequest, SetTimeoutRequest,
-    SlurmJob,
+    AwaitedRuns, ListSlurmJobsRequest, RunOwner, SetTimeoutRequest, SlurmJob, UpdateRunRequest,
 };
 
 use crate::command::{Context, warn_of_owners};
@@ -45,7 +44,7 @@ pub(super) async fn execute(context: &Context, words: &[String]) -> Result<u8, F
     Ok(0)
 }
 
-/// Reads all values before it changes any. Returns the job if it is not the caller's own.
+/// Makes all changes or none. Returns the job if it is not the caller's own.
 async fn apply(
     client: &mut Client,
     context: &Context,
@@ -63,42 +62,31 @@ async fn apply(
     let actor = context.actor();
     let mut rpc = client.rpc.clone();
     let failed = |status| client.failure(&format!("update {id}"), &status);
-    let mut other_owners = Vec::new();
 
-    if let Some(timeout_ms) = timeout_ms {
-        let ids = vec![id.clone()];
-        let request =
-            SetTimeoutRequest { ids, timeout_ms, actor: actor.clone(), ..Default::default() };
-        let answer = rpc.set_timeout(request).await.map_err(failed)?.into_inner();
-        for warning in answer.warnings {
-            eprintln!("scontrol: warning: {warning}");
+    let (warnings, other_owners) = match (timeout_ms, update.throttle, after) {
+        // This also works while the cluster is being upgraded.
+        (Some(timeout_ms), None, None) => {
+            let ids = vec![id.clone()];
+            let request = SetTimeoutRequest { ids, timeout_ms, actor, ..Default::default() };
+            let answer = rpc.set_timeout(request).await.map_err(failed)?.into_inner();
+            (answer.warnings, answer.other_owners)
         }
-        other_owners = answer.other_owners;
-    }
-    if let Some(parallel_max) = update.throttle {
-        let request = SetArrayLimitRequest {
-            id: id.clone(),
-            parallel_max,
-            actor: actor.clone(),
-            ..Default::default()
-        };
-        other_owners =
-            rpc.set_array_limit(request).await.map_err(failed)?.into_inner().other_owners;
-    }
-    // This comes last, so that a job which it lets go starts with the other changes.
-    if let Some(after) = after {
-        let after = after.iter().map(Into::into).collect();
-        let request = SetAfterRequest { id: id.clone(), after, actor, ..Default::default() };
-        let has_changed = timeout_ms.is_some() || update.throttle.is_some();
-        let answer = match rpc.set_after(request).await {
-            Err(status) if has_changed => {
-                let what =
-                    format!("update the dependencies of {id}, although its other changes are made");
-                return Err(client.failure(&what, &status));
-            }
-            answer => answer.map_err(failed)?,
-        };
-        other_owners = answer.into_inner().other_owners;
+        (timeout_ms, parallel_max, after) => {
+            let request = UpdateRunRequest {
+                id: id.clone(),
+                timeout_ms,
+                parallel_max,
+                after: after
+                    .map(|runs| AwaitedRuns { runs: runs.iter().map(Into::into).collect() }),
+                actor,
+                ..Default::default()
+            };
+            let answer = rpc.update_run(request).await.map_err(failed)?.into_inner();
+            (answer.warnings, answer.other_owners)
+        }
+    };
+    for warning in warnings {
+        eprintln!("scontrol: warning: {warning}");
     }
     Ok(other_owners)
 }

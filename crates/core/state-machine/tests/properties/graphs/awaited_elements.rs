@@ -125,9 +125,39 @@ fn a_submission_has_to_know_of_every_failure_before_it() {
 }
 
 fn set_after(run: u64, after: &[(u64, Awaited)]) -> Kind {
+    Kind::UpdateRun(update_of_after(run, after))
+}
+
+fn update_of_after(run: u64, after: &[(u64, Awaited)]) -> record::UpdateRun {
     let job = proto::decode_job(&submission("0", after).job).unwrap();
-    let after = job.graph.after.iter().map(Into::into).collect();
-    Kind::SetAfter(record::SetAfter { run, after, ..Default::default() })
+    let runs = job.graph.after.iter().map(Into::into).collect();
+    let after = Some(record::NewAfter { runs, ..Default::default() });
+    record::UpdateRun { run, after, ..Default::default() }
+}
+
+#[test]
+fn an_update_makes_all_its_changes_or_none() {
+    let mut cluster = Cluster::new("0-1");
+    cluster.apply(Kind::SubmitJob(submission("0-1", &[])));
+    let settings = |cluster: &Cluster| {
+        let job = cluster.state.run(RunId(1)).unwrap().spec.clone();
+        (job.tasks[0].timeout_ms, job.tasks[0].indices().parallel_max(), job.graph.after.len())
+    };
+    let update = |timeout_ms, most, after: &[u64]| {
+        let after = Vec::from_iter(after.iter().map(|run| (*run, Awaited::Run)));
+        Kind::UpdateRun(record::UpdateRun {
+            timeout_ms: Some(timeout_ms),
+            parallel_max: Some(most),
+            ..update_of_after(1, &after)
+        })
+    };
+
+    assert_eq!(cluster.apply(update(5_000, 1, &[2])), Answer::Done);
+    assert_eq!(settings(&cluster), (5_000, 1, 1));
+    for refused in [update(9_000, 2, &[]), update(1_000, 2, &[1, 2])] {
+        assert!(matches!(cluster.apply(refused), Answer::Refused(_)));
+        assert_eq!(settings(&cluster), (5_000, 1, 1));
+    }
 }
 
 #[test]
@@ -164,7 +194,7 @@ fn dependencies_stay_if_new_ones_make_a_circle_or_come_too_late() {
 
 #[test]
 fn a_lower_limit_holds_back_the_rest_of_an_array_until_it_is_raised() {
-    let limit = |most| crate::steps::set_array_limit(&State::new(), 0, most);
+    let limit = |most| crate::steps::update_run(&State::new(), 0, None, Some(most), None);
     let mut cluster = Cluster::new("0-9");
     cluster.apply(crate::steps::place(&cluster.state, 0, 0, 3, false, false).unwrap());
 

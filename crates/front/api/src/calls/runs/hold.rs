@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use model::{JobGraph, ReasonCode, Role};
 use node_services::Refused;
+use node_services::run_control::RunUpdate;
 use proto::api::*;
 
 use crate::auth::caller::Caller;
@@ -105,40 +106,33 @@ impl Service {
         Ok(SetTimeoutResponse { runs, warnings, other_owners })
     }
 
-    pub(crate) async fn set_array_limit(
+    pub(crate) async fn update_run(
         &self,
         caller: &Caller,
-        request: SetArrayLimitRequest,
+        request: UpdateRunRequest,
     ) -> Result<UpdatedRun, Refused> {
-        let SetArrayLimitRequest { id, parallel_max, reason, actor } = request;
+        let UpdateRunRequest { id, timeout_ms, parallel_max, after, reason, actor } = request;
         let caller = &caller.acting_as(&actor);
-        caller.require_submitter_or_slurm_job("change the limit of an array")?;
+        caller.require_submitter_or_slurm_job("update a run")?;
         let cause = caller.cause(&actor, reason)?;
-        let id = self.locate_own(caller, &id, "change the limit of another user's array").await?;
+        let id = self.locate_own(caller, &id, "update another user's run").await?;
         let other_owners = self.other_owners(caller, std::slice::from_ref(&id)).await?;
+
+        let links =
+            after.map(|after| proto::job::JobGraph { after: after.runs, ..Default::default() });
+        let after = links.map(JobGraph::try_from).transpose().map_err(invalid)?;
+        let update = RunUpdate { timeout_ms, parallel_max, after: after.map(|graph| graph.after) };
+        if update == RunUpdate::default() {
+            return Err(Refused::invalid("give `timeout_ms`, `parallel_max` or `after`"));
+        }
 
         let handle = self.handle_for(caller);
-        let run = handle.run_control().set_array_limit(&id, parallel_max, cause).await?;
-        Ok(UpdatedRun { run: run.0, other_owners })
-    }
-
-    pub(crate) async fn set_after(
-        &self,
-        caller: &Caller,
-        request: SetAfterRequest,
-    ) -> Result<UpdatedRun, Refused> {
-        let SetAfterRequest { id, after, reason, actor } = request;
-        let caller = &caller.acting_as(&actor);
-        caller.require_submitter_or_slurm_job("change the dependencies of a run")?;
-        let cause = caller.cause(&actor, reason)?;
-        let id =
-            self.locate_own(caller, &id, "change the dependencies of another user's run").await?;
-        let other_owners = self.other_owners(caller, std::slice::from_ref(&id)).await?;
-
-        let links = proto::job::JobGraph { after, ..Default::default() };
-        let after = JobGraph::try_from(links).map_err(invalid)?.after;
-        let run = self.handle_for(caller).run_control().set_after(&id, after, cause).await?;
-        Ok(UpdatedRun { run: run.0, other_owners })
+        let run = handle.run_control().update(&id, update, caller.may_change_all(), cause).await?.0;
+        let mut warnings = Vec::new();
+        if timeout_ms.is_some() {
+            warnings.extend(self.old_timeout_warning(run).await);
+        }
+        Ok(UpdatedRun { run, other_owners, warnings })
     }
 
     /// Returns a warning if `run`, whose timeout was just changed, has attempts on nodes that do not respond.

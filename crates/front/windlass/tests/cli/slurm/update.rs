@@ -46,7 +46,11 @@ fn a_pending_job_gets_other_dependencies_or_none() {
         refused(site.sh(&format!("scontrol update {update}")), why);
     }
 
-    site.out("scontrol update JobId=3 Dependency=");
+    refused(site.sh("scontrol update JobId=2 TimeLimit=5 Dependency=afterok:4"), "circular");
+    assert_eq!(site.out("squeue -h -j 2 -o %l"), "UNLIMITED\n");
+
+    site.out("scontrol update JobId=3 TimeLimit=5 Dependency=");
+    assert_eq!(site.out("sacct -nP -j 3 -o timelimit"), "00:05:00\n");
     site.until("sacct -nP -j 3,4 -o state | xargs", "COMPLETED COMPLETED\n");
     site.out("scontrol update JobId=2 Dependency=afternotok:3");
     site.until("sacct -nP -j 2 -o state", "CANCELLED\n");

@@ -1,4 +1,4 @@
-//! `SetAfter`: replaces the runs that a run waits for.
+//! Replaces the runs that a run waits for.
 //!
 //! The run goes back to where a new one begins: all its elements are blocked, and its timeouts count from when
 //! they are queued again. So it is a graph from then on, even if it no longer waits for anything.
@@ -6,10 +6,9 @@
 use std::sync::Arc;
 
 use model::{After, JobGraph, RunId, Topology};
-use proto::record::SetAfter;
+use proto::record::NewAfter;
 
-use crate::answer::{Answer, Refusal};
-use crate::change::{Action, Change};
+use crate::answer::Refusal;
 use crate::context::Context;
 use crate::graph::{admission, elements};
 use crate::run::{GraphRun, Run};
@@ -19,26 +18,21 @@ use crate::timers;
 /// How many of the awaited runs the audit log names.
 const NAMED_MAX: usize = 10;
 
-pub(crate) fn apply(
-    state: &mut State,
-    context: &mut Context,
-    set: &SetAfter,
-) -> Result<Answer, Refusal> {
-    let id = RunId(set.run);
-    let links = proto::job::JobGraph { after: set.after.clone(), ..Default::default() };
+/// A copy of a run that waits for other runs.
+pub(super) fn waiting_for(
+    state: &State,
+    id: RunId,
+    old: &Run,
+    new: &NewAfter,
+) -> Result<Run, Refusal> {
+    let links = proto::job::JobGraph { after: new.runs.clone(), ..Default::default() };
     let after = JobGraph::try_from(links)?.after;
-    let old = state.run(id).ok_or(Refusal::UnknownRun { run: id })?;
-    check(state, id, &old, &after)?;
+    check(state, id, old, &after)?;
 
-    let on = format!("{id} to {}", describe(&after));
-    let mut new = blocked_again(&old, after)?;
-    admission::note_after(state, &mut new, &set.ended)?;
-    elements::note_broken(state, &mut new, &set.broken)?;
-    replace(state, context, id, &old, new);
-
-    let because = set.because.clone().unwrap_or_default();
-    context.record_change(Change::new(Action::SetAfter, on, &because, set.from.as_ref()));
-    Ok(Answer::Done)
+    let mut run = blocked_again(old, after)?;
+    admission::note_after(state, &mut run, &new.ended)?;
+    elements::note_broken(state, &mut run, &new.broken)?;
+    Ok(run)
 }
 
 fn check(state: &State, id: RunId, run: &Run, after: &[After]) -> Result<(), Refusal> {
@@ -79,7 +73,7 @@ fn blocked_again(old: &Run, after: Vec<After>) -> Result<Run, Refusal> {
 }
 
 /// Puts the new run in the place of the old one, in the state and in all that is derived from it.
-fn replace(state: &mut State, context: &mut Context, id: RunId, old: &Run, new: Run) {
+pub(super) fn replace(state: &mut State, context: &mut Context, id: RunId, old: &Run, new: Run) {
     // Only a decoded run can leave the queue.
     state.run_mut(id);
     state.remove_from_queue(id);
@@ -101,7 +95,9 @@ fn replace(state: &mut State, context: &mut Context, id: RunId, old: &Run, new: 
     context.unsettled.insert(id);
 }
 
-fn describe(after: &[After]) -> String {
+/// The runs that a run waits for, in words for the audit log.
+pub(super) fn describe(run: &Run) -> String {
+    let after = &run.spec.graph.after;
     let named = Vec::from_iter(after.iter().take(NAMED_MAX).map(After::describe)).join(", ");
     match after.len() {
         0 => "none".to_owned(),
