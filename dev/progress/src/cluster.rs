@@ -27,6 +27,10 @@ pub(crate) struct Cluster {
     pub(crate) withdrawn: BTreeSet<Attempt>,
     /// The attempts that were given to their nodes in advance.
     pub(crate) in_advance: BTreeSet<Attempt>,
+    /// The nodes on which starts in the shared directory hang.
+    pub(crate) hanging: BTreeSet<NodeId>,
+    /// The attempts whose start has hung, and was given up.
+    pub(crate) given_up: BTreeSet<Attempt>,
     /// The nodes that may get work in advance now.
     pub(crate) prefetching: BTreeSet<NodeId>,
     /// What each node says about itself when it connects.
@@ -64,6 +68,8 @@ impl Cluster {
             events: Vec::new(),
             withdrawn: BTreeSet::new(),
             in_advance: BTreeSet::new(),
+            hanging: BTreeSet::new(),
+            given_up: BTreeSet::new(),
             prefetching: BTreeSet::new(),
             hellos: BTreeMap::new(),
             expected: Vec::new(),

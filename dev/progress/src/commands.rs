@@ -24,7 +24,7 @@ commands! {
         CreateCluster AdvanceTime ShiftTime
         AdmitNode RegisterNode AddProcessor SetNodeCondition LoseNode DrainNode ResumeNode RemoveNode
         PlanDrain DrainGpu
-        SubmitJob StageTasks Approve Cancel HoldRun ReleaseRun SetPriority SetTimeout
+        SubmitJob StageTasks Approve Cancel HoldRun ReleaseRun SetPriority SetTimeout UpdateRun
         MoveElements RequeueElements SignalElements
         Place PlaceGang Reserve Preempt RejectUnplaceable Report
         SetLock SetShares SetQuota
@@ -46,8 +46,6 @@ commands! {
         SetSecret RemoveSecret;
     "it only decides what history deletes; the properties of the state machine draw it":
         KeepRun;
-    "the planner sees a task leave or enter the queue, as with a hold; the properties of the state machine draw it":
-        SetArrayLimit SetAfter;
     "it only changes what people are told":
         AuditEntry SetReceiver SetMailServer TestAlert NoteTrouble EndWebhook FailWebhook;
 }

@@ -20,6 +20,7 @@ enum Sequel {
     Resume,
     ResumeGpu(u32),
     Recover,
+    NoticeHang,
     Repair(UnfitFor),
 }
 
@@ -54,11 +55,11 @@ impl<'a> Incidents<'a> {
                 self.pending.push((later_ms + 20 * SECOND, id, Sequel::Recover));
             }
             Incident::DegradePart => {
-                let directory = UnfitFor::Directory(SHARED_DIRECTORY.to_owned());
                 let part = if has_gpus && self.random.chance(300) {
                     UnfitFor::Gpu(take_gpu(cluster, id))
                 } else {
-                    let needs = [directory, UnfitFor::ContainerEngine, UnfitFor::DiskSpace];
+                    let needs =
+                        [shared_directory(), UnfitFor::ContainerEngine, UnfitFor::DiskSpace];
                     // A pool's machine that is short of space takes no work at all (`DegradeNode`).
                     let is_machine = node.labels.contains_key(model::pool::LABEL);
                     let need = match self.random.pick(&needs) {
@@ -71,6 +72,12 @@ impl<'a> Incidents<'a> {
                 };
                 cluster.trace(|| format!("{} is unfit for {part}", node.name));
                 self.pending.push((later_ms + 20 * SECOND, id, Sequel::Repair(part)));
+            }
+            Incident::HangDirectory => {
+                cluster.hanging.insert(id);
+                let noticed_ms = cluster.now_ms + self.random.pick(&[2, 11]) * SECOND;
+                self.pending.push((noticed_ms, id, Sequel::NoticeHang));
+                self.pending.push((later_ms + 20 * SECOND, id, Sequel::Repair(shared_directory())));
             }
             Incident::DrainNode => {
                 let wait_ms = self.random.chance(500).then_some(2 * SECOND);
@@ -174,6 +181,21 @@ impl<'a> Incidents<'a> {
                     ..Default::default()
                 })
             }
+            Incident::SetArrayLimit => {
+                let parallel_max = Some(random.pick(&[0, 1, 3]));
+                Kind::UpdateRun(record::UpdateRun { run, parallel_max, ..Default::default() })
+            }
+            Incident::SetAfter => {
+                let others = self.targets(cluster, Incident::Hold).into_iter();
+                let awaited = random.choose(others.filter(|_| random.chance(300)));
+                let after = |(other, _): (RunId, u32)| proto::job::After {
+                    run: other.0,
+                    ..Default::default()
+                };
+                let runs = Vec::from_iter(awaited.map(after));
+                let after = Some(record::NewAfter { runs, ..Default::default() });
+                Kind::UpdateRun(record::UpdateRun { run, after, ..Default::default() })
+            }
             other => unreachable!("{other:?} does not happen to a run"),
         });
         Some(id)
@@ -187,6 +209,8 @@ impl<'a> Incidents<'a> {
                 let is_affected = match incident {
                     Incident::Move => is_placed && spec.checkpoint.is_some(),
                     Incident::Requeue | Incident::Signal => is_placed,
+                    Incident::SetArrayLimit => run.spec.sole_array().is_some(),
+                    Incident::SetAfter => run.spec.tasks.len() == 1 && run.started_us == 0,
                     _ => true,
                 };
                 if is_affected && !self.scenario.programs.of(spec).is_stream {
@@ -203,12 +227,18 @@ impl<'a> Incidents<'a> {
         let mut has_repaired = false;
         for (_, id, sequel) in self.pending.extract_if(.., |(due_ms, ..)| *due_ms <= now_ms) {
             if cluster.state().node(id).is_none() {
+                cluster.hanging.remove(&id);
                 continue;
             }
             match sequel {
                 Sequel::Lose => cluster.lose(id),
                 Sequel::Return => cluster.reconnect(id),
                 Sequel::Recover => cluster.set_degraded(id, ""),
+                Sequel::NoticeHang if cluster.hanging.contains(&id) => {
+                    cluster.registration(id).unmet_needs.push(shared_directory().to_string());
+                    cluster.report_condition(id);
+                }
+                Sequel::NoticeHang => {}
                 Sequel::Repair(part) => {
                     repair(cluster, id, &part);
                     has_repaired = true;
@@ -236,6 +266,10 @@ impl<'a> Incidents<'a> {
     }
 }
 
+fn shared_directory() -> UnfitFor {
+    UnfitFor::Directory(SHARED_DIRECTORY.to_owned())
+}
+
 /// The node stops offering the first of its GPUs. Returns the number of that.
 fn take_gpu(cluster: &mut Cluster, id: NodeId) -> u32 {
     let registration = cluster.registration(id);
@@ -248,6 +282,9 @@ fn take_gpu(cluster: &mut Cluster, id: NodeId) -> u32 {
 
 fn repair(cluster: &mut Cluster, id: NodeId, part: &UnfitFor) {
     cluster.trace(|| format!("{part} is repaired"));
+    if *part == shared_directory() {
+        cluster.hanging.remove(&id);
+    }
     let registration = cluster.registration(id);
     let UnfitFor::Gpu(number) = part else {
         registration.unmet_needs.retain(|need| *need != part.to_string());

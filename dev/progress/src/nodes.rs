@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use model::{Attempt, Element, Ending, NodeId, NotStarted, Outcome, StopCause, TaskState};
+use model::{
+    Attempt, Element, Ending, NodeId, NotStarted, Outcome, StopCause, TaskState, UnfitFor,
+};
 use proto::job::{AttemptEnd, AttemptStart};
 use proto::record::{Report, command::Kind};
 use state_machine::Event;
@@ -10,7 +12,7 @@ use state_machine::Event;
 use crate::Fault;
 use crate::clients::Clients;
 use crate::cluster::{Cluster, Placed, report};
-use crate::draw::{SECOND, Scenario, Setting, setup};
+use crate::draw::{SECOND, SHARED_DIRECTORY, Scenario, Setting, setup};
 use crate::work::Lasts;
 
 pub(crate) struct Nodes<'a> {
@@ -25,6 +27,11 @@ fn attempts(cluster: &Cluster) -> Vec<(NodeId, u64)> {
     nodes.flat_map(|node| node.assigned.keys().map(|seq| (node.id, *seq))).collect()
 }
 
+fn start_hangs(cluster: &Cluster, placed: &Placed) -> bool {
+    let needs_directory = UnfitFor::Directory(SHARED_DIRECTORY.to_owned()).includes(placed.spec());
+    needs_directory && cluster.hanging.contains(&placed.live.node) && !placed.at.prefetched
+}
+
 impl<'a> Nodes<'a> {
     pub(crate) fn new(scenario: &'a Scenario) -> Nodes<'a> {
         Nodes { scenario, saved_ms: BTreeMap::new() }
@@ -34,6 +41,9 @@ impl<'a> Nodes<'a> {
         for (node, seq) in attempts(cluster) {
             let Some(placed) = cluster.find(node, seq) else { continue };
             let work = self.scenario.programs.of(placed.spec());
+            if start_hangs(cluster, &placed) {
+                continue;
+            }
             let Placed { at, attempt, live, .. } = placed;
             let is_slow = work.starts_slowly && !cluster.in_advance.contains(&attempt);
             let is_due = !is_slow || cluster.now_ms >= live.placed_ms + SECOND;
@@ -65,6 +75,10 @@ impl<'a> Nodes<'a> {
             }
             let is_periodic = outcome.is_checkpointed() && placed.live.stop.is_none();
             let is_out_of_memory = outcome.exceeded_memory();
+            if outcome.is_unreachable() {
+                cluster.note("starts that were given up");
+                cluster.given_up.insert(attempt);
+            }
             let before = cluster.events.len();
             let end = AttemptEnd { attempt: Some(attempt.into()), outcome: Some(outcome.into()) };
             cluster.commit(Kind::Report(Report { ends: vec![end], ..report(cluster, node) }));
@@ -100,6 +114,12 @@ impl<'a> Nodes<'a> {
             if is_on_bad_node && work.starts_slowly && asked.is_none() {
                 let missing = NotStarted::NotFound("no such file".to_owned());
                 return Some(Outcome::from_ending(Ending::NotStarted(missing)));
+            }
+            let node = cluster.state().node(live.node)?;
+            if start_hangs(cluster, placed) && node.unmet_need_of(spec).is_some() && asked.is_none()
+            {
+                let hung = NotStarted::Unreachable("its directory hangs".to_owned());
+                return Some(Outcome::from_ending(Ending::NotStarted(hung)));
             }
             let stopped = asked.or(cluster.withdrawn.contains(attempt).then_some(StopCause::Drain));
             let returned = Outcome::from_ending(Ending::NotStarted(NotStarted::Withdrawn));

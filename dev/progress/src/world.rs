@@ -129,6 +129,7 @@ impl<'a> World<'a> {
             | Incident::LoseGpu
             | Incident::DegradeNode
             | Incident::DegradePart
+            | Incident::HangDirectory
             | Incident::DrainNode
             | Incident::PlanDrain
             | Incident::DrainGpu
@@ -146,8 +147,8 @@ impl<'a> World<'a> {
             | Incident::Requeue
             | Incident::Signal
             | Incident::SetPriority => _ = self.incidents.hit_run(cluster, incident),
-            Incident::SetTimeout => {
-                // The check of reruns knows only the timeouts that were submitted.
+            Incident::SetTimeout | Incident::SetArrayLimit | Incident::SetAfter => {
+                // The check of reruns knows only the settings that were submitted.
                 if let Some(run) = self.incidents.hit_run(cluster, incident) {
                     self.clients.submitted.remove(&run);
                 }

@@ -8,6 +8,9 @@ mod room;
 mod starts;
 mod why;
 
+use std::collections::BTreeMap;
+
+use model::Attempt;
 use state_machine::NodeLimits;
 
 use crate::Fault;
@@ -22,10 +25,10 @@ pub(crate) struct Checks {
     starts: starts::Starts,
     pools: pools::Pools,
     promises: why::Promises,
-    /// The CPUs that were reserved at the last check, in thousandths.
-    reserved_cpu_milli: u64,
-    /// The sum of the reserved CPUs over all seconds before the last check.
-    reserved_cpu_ms: u64,
+    /// The CPUs that each attempt had reserved at the last check, in thousandths.
+    reserved_cpu_milli: Vec<(Attempt, u64)>,
+    /// The sum of those over all seconds before the last check.
+    reserved_cpu_ms: BTreeMap<Attempt, u64>,
 }
 
 impl Checks {
@@ -43,8 +46,14 @@ impl Checks {
         cluster: &mut Cluster,
         programs: &Programs,
     ) -> Result<(), Fault> {
-        self.reserved_cpu_ms += self.reserved_cpu_milli;
+        for (attempt, cpu_milli) in &self.reserved_cpu_milli {
+            *self.reserved_cpu_ms.entry(*attempt).or_default() += cpu_milli;
+        }
         self.reserved_cpu_milli = reserved_cpu_milli(cluster);
+        if !cluster.hanging.is_empty() {
+            // A start that hangs holds its room for longer than its timeout.
+            self.promises = why::Promises::default();
+        }
 
         let held = Held::by(cluster, |_| true);
         let waiting = room::waiting(cluster.state());
@@ -87,7 +96,9 @@ impl Checks {
         let usage =
             query::sharing::usage(&cluster.view, &cluster.history, 0..now_ms, by, &anybody, now_ms);
         let told: f64 = usage.rows.iter().map(|row| row.cpu_hours_reserved * 3_600.0).sum();
-        let counted = self.reserved_cpu_ms as f64 / 1_000.0;
+        let charged =
+            self.reserved_cpu_ms.iter().filter(|(one, _)| !cluster.given_up.contains(one));
+        let counted = charged.map(|(_, cpu_ms)| cpu_ms).sum::<u64>() as f64 / 1_000.0;
         if (told - counted).abs() < 0.01 {
             Ok(())
         } else {
@@ -97,10 +108,11 @@ impl Checks {
 }
 
 /// An attempt that was given in advance has its room from its start, and any other from its placement.
-fn reserved_cpu_milli(cluster: &Cluster) -> u64 {
+fn reserved_cpu_milli(cluster: &Cluster) -> Vec<(Attempt, u64)> {
     let has_room =
         |one: &Placed| one.live.started_us > 0 || !cluster.in_advance.contains(&one.attempt);
-    cluster.placed().into_iter().filter(has_room).map(|one| one.at.own().cpu_milli).sum()
+    let with_room = cluster.placed().into_iter().filter(has_room);
+    with_room.map(|one| (one.attempt, one.at.own().cpu_milli)).collect()
 }
 
 /// An element that has run out of memory is retried with twice as much if that could be had, and only then.

@@ -167,6 +167,10 @@ features! {
         DegradePart 30 fork,
         PlanDrain 20 fork,
         DrainGpu 15 fork,
+        /// Starts in the shared directory hang on a node, which notices that some seconds later.
+        HangDirectory 30 fork,
+        SetArrayLimit 20 fork,
+        SetAfter 20 fork,
     }
 }
 

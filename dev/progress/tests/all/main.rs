@@ -19,6 +19,7 @@ fn all_work_that_can_run_does() {
         "periodic checkpoints",
         "promises",
         "reboots",
+        "starts that were given up",
         "reruns",
         "LoseNode",
         "Preempt",
