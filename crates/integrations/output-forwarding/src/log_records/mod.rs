@@ -22,6 +22,10 @@ const SEVERITY_WARN: i32 = 13;
 pub(crate) struct Otlp(pub(crate) LogCollector);
 
 pub(crate) fn encode(lines: &[Entry], origin: &Origin, names: &Names) -> Vec<Parcel> {
+    encode_for(&resource(origin), lines, names)
+}
+
+fn encode_for(resource: &Resource, lines: &[Entry], names: &Names) -> Vec<Parcel> {
     let mut parcels = Vec::new();
     let mut lines = lines.iter().peekable();
     while lines.peek().is_some() {
@@ -37,12 +41,13 @@ pub(crate) fn encode(lines: &[Entry], origin: &Origin, names: &Names) -> Vec<Par
                 firsts.push(line.clone());
             }
         }
-        parcels.push(Parcel { body: request(records, origin), firsts, ..Parcel::default() });
+        let body = LogCollector::encode(resource.clone(), records);
+        parcels.push(Parcel { body, firsts, ..Parcel::default() });
     }
     parcels
 }
 
-fn request(log_records: Vec<LogRecord>, origin: &Origin) -> Vec<u8> {
+fn resource(origin: &Origin) -> Resource {
     let attributes = vec![
         text("service.name", "windlass"),
         text("service.version", env!("CARGO_PKG_VERSION")),
@@ -50,7 +55,18 @@ fn request(log_records: Vec<LogRecord>, origin: &Origin) -> Vec<u8> {
         text("windlass.cluster", origin.cluster.to_string()),
         text("windlass.node.name", &origin.name),
     ];
-    LogCollector::encode(Resource { attributes }, log_records)
+    Resource { attributes }
+}
+
+/// The resource of the marks for refused records, which Loki keeps in another stream than the output.
+///
+/// These marks have the current time, and Loki refuses what is an hour behind the newest record of its stream. So in
+/// the stream of the output, one mark would cost the rest of a backlog. By default, Loki tells streams apart by a few
+/// attributes of the resource. `service.namespace` is one of them, and a query by `service.name` still finds the marks.
+fn resource_of_marks(origin: &Origin) -> Resource {
+    let mut resource = resource(origin);
+    resource.attributes.push(text("service.namespace", "windlass-marks"));
+    resource
 }
 
 fn record(line: &Entry, names: &Names) -> LogRecord {
@@ -108,8 +124,9 @@ impl Otlp {
             Entry { chunk, ..*first }
         };
 
-        for marks in encode(&parcel.firsts.iter().map(mark).collect::<Vec<_>>(), origin, names) {
-            let is_taken = self.0.send(marks.body).await == Sent::Taken;
+        let marks = Vec::from_iter(parcel.firsts.iter().map(mark));
+        for request in encode_for(&resource_of_marks(origin), &marks, names) {
+            let is_taken = self.0.send(request.body).await == Sent::Taken;
             if !is_taken && !is_partly_taken {
                 return Err(Failure::new(why));
             }

@@ -13,8 +13,8 @@ use otlp::logs::{
     ExportLogsPartialSuccess, ExportLogsServiceRequest, ExportLogsServiceResponse, Status,
 };
 
-/// Answers one request; returns its first record.
-async fn answer(listener: &TcpListener, status: &str, body: &[u8]) -> LogRecord {
+/// Answers one request; returns its resource and its first record.
+async fn answer(listener: &TcpListener, status: &str, body: &[u8]) -> (Resource, LogRecord) {
     let mut stream = BufReader::new(listener.accept().await.unwrap().0);
     let mut head = String::new();
     while !head.ends_with("\r\n\r\n") {
@@ -26,7 +26,8 @@ async fn answer(listener: &TcpListener, status: &str, body: &[u8]) -> LogRecord 
     let head = format!("HTTP/1.1 {status}\r\ncontent-length: {}\r\n\r\n", body.len());
     stream.write_all(&[head.as_bytes(), body].concat()).await.unwrap();
     let request = ExportLogsServiceRequest::decode(&request[..]).unwrap();
-    request.resource_logs[0].scope_logs[0].log_records[0].clone()
+    let logs = &request.resource_logs[0];
+    (logs.resource.clone().unwrap(), logs.scope_logs[0].log_records[0].clone())
 }
 
 /// Sends a line to a collector with these answers; returns the result and what it has received.
@@ -42,7 +43,7 @@ async fn send(answers: &[(&str, &[u8])]) -> (Result<Option<String>, Failure>, Ve
     let collect = async {
         let (mut received, begun_us) = (Vec::new(), system::now_us());
         for (status, body) in answers {
-            let record = answer(&listener, status, body).await;
+            let (_, record) = answer(&listener, status, body).await;
             let is_fresh = (begun_us..=system::now_us()).contains(&(record.time_unix_nano / 1000));
             assert_eq!(is_fresh, !received.is_empty(), "a mark has the time at which it is sent");
             received.push(record.body.string_value.unwrap());
@@ -72,6 +73,30 @@ async fn refused_records_are_given_up_only_for_a_mark_that_is_taken() {
         ["line", &format!("[windlass: output may be missing from here on: {why}]")]
     );
     assert!(send(&[("400 No", b""), ("400 No", b"")]).await.0.is_err());
+}
+
+/// Loki refuses what is an hour behind the newest record of its stream.
+#[tokio::test]
+async fn a_mark_with_the_current_time_is_not_in_the_stream_of_the_backlog() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}/v1/logs", listener.local_addr().unwrap());
+    let otlp = Otlp(otlp::LogCollector::new(url, HeaderMap::new(), Authorities::default()));
+    let (origin, names) = (origin(), Names::default());
+    let parcels = encode(&[entry(Stream::Stdout, 0, b"old")], &origin, &names);
+
+    let stream_of = async |status| {
+        let labels = ["service.name", "service.namespace", "service.instance.id"];
+        let (mut resource, _) = answer(&listener, status, b"").await;
+        resource.attributes.retain(|attribute| labels.contains(&attribute.key.as_str()));
+        resource.attributes
+    };
+    let collect = async { (stream_of("400 Too old").await, stream_of("204 Taken").await) };
+    let (sent, (of_output, of_mark)) =
+        tokio::join!(otlp.send(&parcels[0], &origin, &names), collect);
+
+    assert!(sent.unwrap().is_some());
+    assert_ne!(of_mark, of_output);
+    assert!(of_mark.starts_with(&of_output), "a query for the output also finds the mark");
 }
 
 #[tokio::test]
