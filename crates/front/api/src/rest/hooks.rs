@@ -1,4 +1,6 @@
 //! Deliveries to the webhooks of jobs. Anybody can send one, so what is not yet verified is bounded.
+//!
+//! Only 201 says that a delivery has started a run.
 
 use std::time::Duration;
 
@@ -50,9 +52,14 @@ pub(super) async fn deliver(
 
     let event =
         triggers.deliver(&job, &header, &body).await.map_err(unavailable)?.ok_or_else(unsigned)?;
+
+    // GitLab repeats no delivery, and after four answers of 4xx or 5xx in a row it stops sending for up to a day, or
+    // for good. So an error would also cost the deliveries after a pause. GitHub disables nothing, and other senders
+    // retry after an error. Scripts send `X-Gitlab-Token` too, but not this header.
+    let is_from_gitlab = headers.contains_key("x-gitlab-event");
     match event.outcome.as_str() {
-        "unavailable" => Err(unavailable(event.detail)),
-        "refused" => Err(Refused::invalid(event.detail).into()),
+        "unavailable" if !is_from_gitlab => Err(unavailable(event.detail)),
+        "refused" if !is_from_gitlab => Err(Refused::invalid(event.detail).into()),
         "ran" => Ok((StatusCode::CREATED, Json((&event).into()))),
         _ => Ok((StatusCode::OK, Json((&event).into()))),
     }
@@ -76,7 +83,7 @@ fn too_large() -> Problem {
     )
 }
 
-/// Senders try again after this.
+/// The sender may try again after this.
 fn unavailable(why: impl ToString) -> Problem {
     Refused::unavailable(why.to_string()).into()
 }

@@ -44,7 +44,7 @@ pub(super) async fn get(
 
 /// Pause the webhook and the watch of a job
 ///
-/// Deliveries get 503.
+/// Deliveries start no run. GitLab gets 200 for them, and other senders get 503.
 #[utoipa::path(post, path = "/v1/triggers/{job}/pause", tag = "jobs", operation_id = "pause_triggers",
     params(("job" = String, Path, description = "The name of the job")),
     request_body = ChangeRequest,

@@ -35,7 +35,7 @@ enum Command {
     Ls(ListArgs),
     /// Show the outcome of a job's last 100 deliveries and keys
     History(HistoryArgs),
-    /// Pause a job's watch and webhook; requests get status 503
+    /// Pause a job's watch and webhook; deliveries start no run
     Pause(ChangeArgs),
     /// Resume a job's webhook and watch, and catch up on new keys
     Resume(ChangeArgs),
@@ -126,6 +126,11 @@ async fn change(
     {
         line.push_str(&format!(", but {why}"));
     }
+    if verb == Verb::Resume
+        && let Some(missed) = missed(&status)
+    {
+        line.push_str(&format!("; {missed}, see `windlass trigger history {}`", status.job));
+    }
     out::line(line)
 }
 
@@ -146,6 +151,23 @@ fn trouble(status: &TriggerStatus) -> Option<String> {
     Some(printable(&text.replace('\n', " ")).to_string())
 }
 
+/// Says that deliveries were missed, which their sender may show as successes.
+fn missed(status: &TriggerStatus) -> Option<String> {
+    match status.missed_deliveries {
+        0 => None,
+        1 => Some("1 delivery has started no run".to_owned()),
+        count => Some(format!("{count} deliveries have started no run")),
+    }
+}
+
+/// All that is wrong with the triggers of a job.
+fn problems(status: &TriggerStatus) -> Option<String> {
+    match (trouble(status), missed(status)) {
+        (Some(trouble), Some(missed)) => Some(format!("{trouble}; {missed}")),
+        (trouble, missed) => trouble.or(missed),
+    }
+}
+
 fn result(event: &TriggerEvent) -> String {
     event.run.map_or_else(|| printable(&event.detail).to_string(), |run| format!("run {run}"))
 }
@@ -164,7 +186,7 @@ fn list(all: &[TriggerStatus]) -> Result<(), Failure> {
             .events
             .first()
             .map(|event| format!("{} {}", event.outcome, time::ago(system::now_ms(), event.at_ms)));
-        let state = trouble(status).unwrap_or_else(|| "active".to_owned());
+        let state = problems(status).unwrap_or_else(|| "active".to_owned());
         table.row(vec![
             status.job.clone(),
             or_dash(Some(status.webhook.clone())),
@@ -186,5 +208,5 @@ fn history(status: &TriggerStatus) -> Result<(), Failure> {
         table.row(vec![at, event.sender.clone(), id, event.outcome.clone(), result(event)]);
     }
     out::data(table.render())?;
-    trouble(status).map_or(Ok(()), out::line)
+    problems(status).map_or(Ok(()), out::line)
 }

@@ -193,7 +193,16 @@ fn status(view: &View, found: &FoundJob, events_max: usize) -> Option<TriggerSta
             .take(events_max)
             .map(|event| (**event).clone())
             .collect(),
+        missed_deliveries: missed_deliveries(triggers.events.iter().map(|event| &**event)),
     })
+}
+
+/// Counts the deliveries that should have started a run, since one last has. The events are oldest first.
+fn missed_deliveries<'a>(events: impl DoubleEndedIterator<Item = &'a TriggerEvent>) -> u32 {
+    let deliveries = events.rev().filter(|event| event.sender != "watch");
+    let since_run = deliveries.take_while(|event| event.outcome != "ran");
+    since_run.filter(|event| matches!(event.outcome.as_str(), "refused" | "unavailable")).count()
+        as u32
 }
 
 /// Returns the first fault that the job has with these parameters.

@@ -22,7 +22,7 @@ tasks:
   - {name: list, script: 'echo look >> looks; cat keys'}
   - {name: work, script: 'echo \"$PARAM_FILE\" >> loaded'}";
 
-/// Sends a delivery as GitLab does, without a token of Windlass.
+/// Sends a delivery as a script does, without a token of Windlass.
 fn deliver(node: &Node, id: &str, secret: &str, body: &Value) -> Answer {
     let call = Call::post(node, "/hooks/deploy", body).header("authorization", "");
     call.header("x-gitlab-token", secret).header("idempotency-key", id).answer()
@@ -92,6 +92,41 @@ fn a_webhook_that_is_paused_or_over_its_quota_asks_for_the_delivery_again() {
     done(line(&node, "cancel 1"));
     line(&node, "wait 1");
     assert_eq!(deliver(&node, "2", "open sesame", &push("b")).with(201)["run"], 2);
+}
+
+/// GitLab disables a webhook after four answers of 4xx or 5xx in a row.
+#[test]
+fn gitlab_gets_no_error_for_a_delivery_that_starts_nothing_and_the_status_counts_it() {
+    let node = with_webhook();
+    apply(&node, &DEPLOY.replace("echo", "sleep 600;"));
+    let send = |id: &str, secret: &str, body: &Value| {
+        let call = Call::post(&node, "/hooks/deploy", body).header("authorization", "");
+        let call = call.header("x-gitlab-event", "Push Hook").header("x-gitlab-token", secret);
+        call.header("idempotency-key", id).answer()
+    };
+    let starts_nothing = |id: &str, body: &Value, outcome: &str, why: &str| {
+        let answer = send(id, "open sesame", body).with(200);
+        assert_eq!((&answer["outcome"], &answer["run"]), (&json!(outcome), &Value::Null));
+        assert!(answer["detail"].to_string().contains(why), "{answer}");
+    };
+    let missed =
+        || line(&node, "trigger ls --json").json()["triggers"][0]["missed_deliveries"].take();
+
+    done(line(&node, "trigger pause deploy"));
+    starts_nothing("1", &push("a"), "unavailable", "paused");
+    starts_nothing("2", &json!({ "ref": "refs/heads/main" }), "refused", "commit");
+    starts_nothing("3", &json!({ "ref": "refs/heads/other" }), "ignored", "condition");
+    send("4", "guessed", &push("a")).with(401);
+    for command in ["trigger resume deploy", "trigger ls", "trigger history deploy"] {
+        let shown = done(line(&node, command));
+        assert!(shown.contains("2 deliveries have started no run"), "{shown}");
+    }
+
+    done(line(&node, "quota set --default --runs 1"));
+    assert_eq!(send("1", "open sesame", &push("a")).with(201)["run"], 1, "it is sent again");
+    assert_eq!(missed(), 0);
+    starts_nothing("5", &push("b"), "unavailable", "quota");
+    assert_eq!(missed(), 1);
 }
 
 #[test]
