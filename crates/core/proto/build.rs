@@ -111,6 +111,7 @@ fn generator() -> tonic_prost_build::Builder {
         .boxed(".windlass.record.v1.Command.kind.change_access")
         .boxed(".windlass.record.v1.SnapshotItem.kind.access")
         .boxed(".windlass.job.v1.Job.narrowing")
+        .boxed(".windlass.job.v1.MailServer.oauth")
         .boxed(".windlass.job.v1.TaskGraph.approvers")
         .boxed(".windlass.record.v1.Token.narrowing")
         .boxed(".windlass.record.v1.Token.rotation")

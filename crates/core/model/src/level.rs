@@ -170,6 +170,8 @@ levels! {
         JOB_HEALTH,
         /// Workers come back after a restore or a recovery without a join token.
         FORMER_WORKERS,
+        /// The login at the mail server can use OAuth 2.
+        MAIL_OAUTH,
         /// A restore can be a rehearsal.
         REHEARSALS,
         /// Runs can be kept for good, and purged by their numbers.

@@ -239,6 +239,9 @@ pub fn level_of(kind: &Kind) -> u32 {
         Kind::NoteTrouble(_) => level::MORE_ALERTS,
         Kind::SetReceiver(set) if set.for_jobs => level::JOB_HEALTH,
         Kind::SetReceiver(set) if set.for_cluster => level::MORE_ALERTS,
+        Kind::SetMailServer(set) if set.server.as_ref().is_some_and(|it| it.oauth.is_some()) => {
+            level::MAIL_OAUTH
+        }
         Kind::FailWebhook(_) => level::ALERTS,
         Kind::SetReceiver(_) | Kind::SetMailServer(_) | Kind::TestAlert(_) => level::ALERTS,
         Kind::MoveElements(_) => level::CHECKPOINTS,

@@ -64,11 +64,63 @@ pub struct MailServer {
     pub password_secret: Option<String>,
     /// The authorities that vouch for it, in PEM; `null` for those of the system.
     pub ca: Option<String>,
+    /// Logs the user in with an access token, in place of a password.
+    pub oauth: Option<MailOauth>,
+}
+
+/// How the leader gets access tokens of OAuth 2 for the mail server.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct MailOauth {
+    /// The provider's token endpoint. It needs `https`, except on the leader's own machine.
+    #[schema(required)]
+    pub token_url: String,
+    /// The id of the application at the provider.
+    #[schema(required)]
+    pub client_id: String,
+    /// The named secret that has the client's secret.
+    #[schema(required)]
+    pub client_secret_name: String,
+    /// If omitted, that of Exchange Online for `login.microsoftonline.com`, and otherwise none.
+    pub scope: Option<String>,
+    /// The named secret that has a refresh token; `null` for the client credentials grant.
+    pub refresh_token_name: Option<String>,
+}
+
+impl From<job::MailOauth> for MailOauth {
+    fn from(oauth: job::MailOauth) -> MailOauth {
+        let job::MailOauth { token_url, client_id, client_secret, scope, refresh_token } = oauth;
+        MailOauth {
+            token_url,
+            client_id,
+            client_secret_name: client_secret.unwrap_or_default().name,
+            scope: text(&scope),
+            refresh_token_name: refresh_token.map(|secret| secret.name),
+        }
+    }
+}
+
+impl From<MailOauth> for job::MailOauth {
+    fn from(oauth: MailOauth) -> job::MailOauth {
+        let MailOauth { token_url, client_id, client_secret_name, scope, refresh_token_name } =
+            oauth;
+        job::MailOauth {
+            token_url,
+            client_id,
+            client_secret: text(&client_secret_name).as_deref().map(named_secret),
+            scope: scope.unwrap_or_default(),
+            refresh_token: refresh_token_name.as_deref().map(named_secret),
+        }
+    }
+}
+
+fn named_secret(name: &str) -> job::SecretRef {
+    (&model::SecretRef::new(name)).into()
 }
 
 impl From<job::MailServer> for MailServer {
     fn from(server: job::MailServer) -> MailServer {
-        let job::MailServer { host, port, tls, from, domains, user, password, ca } = server;
+        let job::MailServer { host, port, tls, from, domains, user, password, ca, oauth } = server;
         MailServer {
             host,
             port: Some(port),
@@ -78,15 +130,17 @@ impl From<job::MailServer> for MailServer {
             user: text(&user),
             password_secret: password.map(|secret| secret.name),
             ca: text(&ca),
+            oauth: oauth.map(|oauth| (*oauth).into()),
         }
     }
 }
 
 impl From<MailServer> for job::MailServer {
     fn from(server: MailServer) -> job::MailServer {
-        let MailServer { host, port, tls, from, domains, user, password_secret, ca } = server;
+        let MailServer { host, port, tls, from, domains, user, password_secret, ca, oauth } =
+            server;
         let [tls, user, ca] = [tls, user, ca].map(Option::unwrap_or_default);
-        let password = password_secret.map(|name| (&model::SecretRef::new(&name)).into());
+        let password = password_secret.as_deref().map(named_secret);
         job::MailServer {
             host,
             port: port.unwrap_or_default(),
@@ -96,6 +150,7 @@ impl From<MailServer> for job::MailServer {
             user,
             password,
             ca,
+            oauth: oauth.map(|oauth| Box::new(oauth.into())),
         }
     }
 }

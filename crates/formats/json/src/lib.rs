@@ -73,7 +73,7 @@ mod value;
 mod why;
 
 pub use access::{AccessRule, ChangeRule, Provider, SetProvider};
-pub use alert::{AlertSettings, MailServer, SetMailServer, SetReceiver, TestAlert};
+pub use alert::{AlertSettings, MailOauth, MailServer, SetMailServer, SetReceiver, TestAlert};
 pub use answer::{Purged, ServerVersion, Version, Versions};
 pub use audit::{Audit, AuditPage};
 pub use checkpoint::{Checkpoint, Move};

@@ -3,17 +3,18 @@
 //!
 //! The URL comes from a user, and the request leaves from a control node. So this crate must never
 //! follow a redirect, return the body of a response, or connect to an address that it has not
-//! checked.
+//! checked. Only of a token endpoint, which an operator has named, it quotes the reason for a refusal.
 
 mod address;
 pub mod chat;
 pub mod mail;
 mod message;
+pub mod oauth;
 mod signature;
 
 use std::time::Duration;
 
-use http::{HeaderName, StatusCode};
+use http::{HeaderMap, HeaderName, StatusCode};
 
 pub use message::Message;
 pub use signature::{is_standard_secret, standard_key};
@@ -74,13 +75,7 @@ pub enum Error {
 
 /// Posts the message. It counts as delivered if the response has a status from 200 to 299.
 pub async fn post(request: Request) -> Result<(), Error> {
-    let mut client = http_client::Client::new(TIMEOUT, 0);
-    client.resolves_here = true;
-    client.forbids = if request.allow_loopback {
-        |address| address::refusal(address, true)
-    } else {
-        |address| address::refusal(address, false)
-    };
+    let client = guarded_client(request.allow_loopback, 0);
     let is_for_chat = request.body.is_for_chat;
     let invalid = || Error::Permanent("its URL or one of its headers is not valid".to_owned());
     let response = client.send(message(request).ok_or_else(invalid)?).await?;
@@ -91,10 +86,27 @@ pub async fn post(request: Request) -> Result<(), Error> {
     match status {
         _ if status.is_success() => Ok(()),
         _ if is_refused || status == StatusCode::GONE => Err(Error::Permanent(error)),
-        _ => Err(match http_client::retry_after(response.headers()) {
-            Some(pause) => Error::Wait(error, pause.min(WAIT_MAX)),
-            None => Error::Retry(error),
-        }),
+        _ => Err(retry(error, response.headers())),
+    }
+}
+
+/// A client that checks each address before it connects.
+fn guarded_client(allow_loopback: bool, body_bytes_max: usize) -> http_client::Client {
+    let mut client = http_client::Client::new(TIMEOUT, body_bytes_max);
+    client.resolves_here = true;
+    client.forbids = if allow_loopback {
+        |address| address::refusal(address, true)
+    } else {
+        |address| address::refusal(address, false)
+    };
+    client
+}
+
+/// A failure that may pass, with the pause that the headers of its response ask for.
+fn retry(error: String, headers: &HeaderMap) -> Error {
+    match http_client::retry_after(headers) {
+        Some(pause) => Error::Wait(error, pause.min(WAIT_MAX)),
+        None => Error::Retry(error),
     }
 }
 

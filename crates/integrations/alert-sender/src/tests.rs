@@ -88,11 +88,13 @@ async fn a_mail_server_is_greeted_with_a_name() {
         port,
         security: mail::Security::None,
         ca: String::new(),
-        login: None,
+        user: String::new(),
+        login: mail::Login::None,
         from,
     };
     let message = Message::new("title", &[], "", "");
-    assert!(mail::send(server, "ops@example.org", "1", &message).await.is_err());
+    let tokens = oauth::Tokens::default();
+    assert!(mail::send(&server, &tokens, "ops@example.org", "1", &message).await.is_err());
     let greeting = greeting.join().unwrap();
     assert!(
         greeting.starts_with("EHLO ")

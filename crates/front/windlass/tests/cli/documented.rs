@@ -22,7 +22,7 @@ const LEFT_OUT: [(&str, &str); 4] = [
 const USUAL: &str = "127.0.0.1:7400";
 
 /// Blocks of other languages with lines that look like commands, and why they are not run.
-const NOT_RUN: [(&str, &str); 12] = [
+const NOT_RUN: [(&str, &str); 13] = [
     (
         "docs/guides/lab.md",
         "it takes three machines and a terminal; `by_hand` and `tests/chaos/lab` give the same commands",
@@ -53,6 +53,7 @@ const NOT_RUN: [(&str, &str); 12] = [
         "docs/guides/servers.md",
         "it takes several machines; `tests/cluster` gives the same commands",
     ),
+    ("docs/concepts/alerts.md", "it takes Microsoft 365; `jobs` gives the same commands to a mock"),
     ("docs/guides/etcd.md", "it takes an etcd; `tests/cluster` gives the same commands"),
     ("docs/guides/leader.md", "it takes three machines and a load balancer in front of them"),
     ("docs/guides/cluster.md", "it takes three machines; `tests/cluster` gives the same commands"),

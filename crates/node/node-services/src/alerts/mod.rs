@@ -157,8 +157,8 @@ fn check_removal(state: &State, name: &str) -> Result<(), Refused> {
 
 /// What uses this named secret, among the settings of alerts.
 pub(crate) fn user_of_secret(state: &State, name: &str) -> Option<String> {
-    let password = state.alerts().mail_server().and_then(|server| server.password.as_ref());
-    if password.is_some_and(|secret| secret.name == name) {
+    let mut server = state.alerts().mail_server().cloned().unwrap_or_default();
+    if mail::secrets(&mut server).iter().any(|(_, secret)| secret.name == name) {
         return Some("the mail server".to_owned());
     }
     let uses =

@@ -12,6 +12,7 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use alert_sender::oauth::Tokens;
 use backoff::Backoff;
 use journal::{Leadership, while_leading};
 use model::job::alerts::AlertTarget;
@@ -45,6 +46,7 @@ pub(crate) struct Alerts {
     views: watch::Receiver<Arc<View>>,
     committer: Committer,
     secrets: Arc<Secrets>,
+    mail_tokens: Tokens,
     handle: Handle,
     /// Where people reach the API.
     url: String,
@@ -59,6 +61,7 @@ impl Alerts {
             views: parts.views.clone(),
             committer: parts.peers.committer.clone(),
             secrets: parts.stores.secrets.clone(),
+            mail_tokens: Tokens::default(),
             handle,
             url,
             requests: Semaphore::new(REQUESTS_MAX),
@@ -221,8 +224,14 @@ impl Alerts {
         let _permit = self.requests.acquire().await;
         let view = self.views.borrow().clone();
         let cause = cause.get_or_init(|| cause::find(&self.handle, alert)).await;
-        let sender =
-            Sender { state: &view.state, secrets: &self.secrets, url: &self.url, alert, cause };
+        let sender = Sender {
+            state: &view.state,
+            secrets: &self.secrets,
+            mail_tokens: &self.mail_tokens,
+            url: &self.url,
+            alert,
+            cause,
+        };
         let sent = sender.send().await;
 
         if let Err(alert_sender::Error::Wait(_, pause)) = &sent {

@@ -1,5 +1,6 @@
 //! One try to send an alert, with the receivers, secrets and mail server that the cluster has now.
 
+use alert_sender::oauth::Tokens;
 use alert_sender::{Body, Error, Message, chat};
 use model::SecretRef;
 use model::instant::{rfc3339_ms, rfc3339_seconds};
@@ -16,6 +17,7 @@ use super::cause::Cause;
 pub(super) struct Sender<'a> {
     pub(super) state: &'a State,
     pub(super) secrets: &'a Secrets,
+    pub(super) mail_tokens: &'a Tokens,
     /// Where people reach the API.
     pub(super) url: &'a str,
     pub(super) alert: &'a Webhook,
@@ -37,9 +39,10 @@ impl Sender<'_> {
             }
             AlertTarget::Mail { address, output } => {
                 let server = mail::server_for(self.state, &address).map_err(Error::Permanent)?;
-                let password = server.password.clone().map(|secret| self.open(&secret.into()));
-                let server = mail::connection(server, password.transpose()?);
-                alert_sender::mail::send(server, &address, &self.id(), &self.message(output)).await
+                let server = mail::connection(server, |secret| self.open(secret))?;
+                let message = self.message(output);
+                alert_sender::mail::send(&server, self.mail_tokens, &address, &self.id(), &message)
+                    .await
             }
             AlertTarget::Receiver(_) | AlertTarget::Job(_) => {
                 Err(Error::Permanent(format!("no message can be sent to `{target}`")))

@@ -128,3 +128,17 @@ fn a_backfill_runs_as_many_ticks_at_once_as_it_asks_for() {
     world.end(2, FAILURE);
     assert_eq!(world.live_runs(), [1, 3, 4]);
 }
+
+#[test]
+fn oauth_for_mail_needs_its_level_and_survives_a_snapshot() {
+    let mut world = World::with_node();
+    let oauth = proto::job::MailOauth { client_id: "windlass".into(), ..Default::default() };
+    let server = proto::job::MailServer { oauth: Some(Box::new(oauth)), ..Default::default() };
+    let set = record::SetMailServer { server: Some(server.clone()), ..Default::default() };
+    let set = Kind::SetMailServer(Box::new(set));
+
+    let early = world.apply_at(level::MAIL_OAUTH - 1, set.clone(), (1, 1));
+    assert!(matches!(early[0], Answer::Refused(_)), "{early:?}");
+    world.accept(set);
+    assert_eq!(restored(&world.state, 100).alerts().mail_server(), Some(&server));
+}

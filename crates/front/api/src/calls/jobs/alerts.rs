@@ -3,7 +3,7 @@
 use model::job::alerts::AlertTarget;
 use model::{Role, SecretRef};
 use node_services::Refused;
-use node_services::alerts::Subscriptions;
+use node_services::alerts::{Subscriptions, mail};
 use proto::api::*;
 
 use super::receivers::Receivers;
@@ -104,12 +104,12 @@ impl Service {
     ) -> Result<AlertSettings, Refused> {
         let SetMailServerRequest { mut server, reason, actor } = request;
         caller.require_role(Role::Operator, "set the mail server")?;
-        if let Some(password) = server.as_mut().and_then(|server| server.password.as_mut()) {
+        for (field, named) in server.as_mut().map(mail::secrets).unwrap_or_default() {
             let view = self.handle.state().view().await?;
-            let mut secret = SecretRef::new(&password.name);
-            authorize_secrets(caller, &view, vec![("password".to_owned(), &mut secret)])
+            let mut secret = SecretRef::new(&named.name);
+            authorize_secrets(caller, &view, vec![(field.to_owned(), &mut secret)])
                 .map_err(of_request)?;
-            *password = (&secret).into();
+            *named = (&secret).into();
         }
         let because = caller.cause(&actor, reason)?;
         self.handle_for(caller).alerts().set_mail_server(server, because).await?;

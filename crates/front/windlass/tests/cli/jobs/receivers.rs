@@ -67,6 +67,64 @@ fn mail_needs_a_server_an_allowed_domain_and_a_trusted_certificate() {
     assert_eq!(smtp.mails(1).len(), 1);
 }
 
+/// Sets the mail server, with a login by OAuth 2 and the client's secret in the secret `app`.
+fn set_oauth(node: &Node, smtp: &Smtp, flags: &str) -> Value {
+    let server = format!("{} --from cron@example.org --domain example.org", smtp.words);
+    let client = "--oauth-client-id app --oauth-client-secret app";
+    let url = &smtp.token_url;
+    let command = format!("alert mail-server {server} --oauth-token-url {url} {client} {flags}");
+    line(node, &format!("{command} --json")).json()["mail_server"].take()
+}
+
+#[test]
+fn mail_is_sent_with_an_access_token_that_is_kept_until_it_is_refused() {
+    let node = Home::new().up();
+    let smtp = Smtp::start(&node);
+    set_secret(&node, "app", "s3+cr&t");
+    let server = set_oauth(&node, &smtp, "--user windlass --oauth-scope mail");
+    assert_eq!(server["oauth"]["client_secret_name"], "app");
+    let again = Call::post(&node, "/v1/mail-server", &json!({ "server": server })).answer();
+    assert_eq!(again.with(200)["mail_server"], server);
+    refused(line(&node, "secret rm app"), "the mail server");
+
+    done(line(&node, "alert test ann@example.org"));
+    line(&node, "run --on-failure ann@example.org -- false");
+    ended(&node, 2);
+    assert_eq!(read(&node, "tokens"), "token-1\n");
+    write(&node, "tokens", "");
+    done(line(&node, "alert test ann@example.org"));
+    assert_eq!(read(&node, "tokens"), "token-2\n");
+
+    set_secret(&node, "refresh", "1//r");
+    set_oauth(&node, &smtp, "--user windlass --oauth-refresh-token refresh");
+    refused(line(&node, "secret rm refresh"), "the mail server");
+    done(line(&node, "alert test ann@example.org"));
+    assert_eq!(smtp.mails(4).len(), 4);
+}
+
+#[test]
+fn a_test_says_who_has_refused_oauth_and_alerts_wait_for_a_new_secret() {
+    let node = Home::new().up();
+    let smtp = Smtp::start(&node);
+    set_secret(&node, "app", "s3+cr&t");
+    for user in ["other", "google"] {
+        set_oauth(&node, &smtp, &format!("--user {user} --oauth-scope mail"));
+        refused(line(&node, "alert test ann@example.org"), &format!("may send as `{user}`"));
+    }
+
+    set_oauth(&node, &smtp, "--user windlass --oauth-scope mail");
+    set_secret(&node, "app", "outdated");
+    let why = "401 Unauthorized: `invalid_client`, The secret is expired";
+    refused(line(&node, "alert test ann@example.org"), why);
+    line(&node, "run --on-failure ann@example.org -- false");
+    node.until(&["alert", "ls", "--json"], |listed| {
+        let latest = &listed["alerts"][0];
+        latest["state"] == "waiting" && latest["error"].to_string().contains(why)
+    });
+    set_secret(&node, "app", "s3+cr&t");
+    assert_eq!(smtp.mails(1).len(), 1);
+}
+
 #[test]
 fn the_mailto_of_a_crontab_gets_failures() {
     let node = Home::new().up();
