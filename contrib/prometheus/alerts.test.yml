@@ -277,3 +277,17 @@ tests:
             exp_annotations:
               summary: "More jobs are failing than the metrics can name"
               description: "Run `windlass doctor`."
+
+  - interval: 1m
+    input_series:
+      - series: windlass_webhooks_waiting{job="windlass", instance="a"}
+        values: 1+0x5 0+0x4 2+0x40
+    alert_rule_test:
+      - {alertname: WindlassAlertsUndelivered, eval_time: 35m, exp_alerts: []}
+      - alertname: WindlassAlertsUndelivered
+        eval_time: 45m
+        exp_alerts:
+          - exp_labels: {job: windlass, severity: warning}
+            exp_annotations:
+              summary: "Alerts of Windlass have been waiting for their delivery for half an hour"
+              description: "`windlass alert ls` shows the error."

@@ -141,3 +141,11 @@ groups:
         annotations:
           summary: "More jobs are failing than the metrics can name"
           description: "Run `windlass doctor`."
+
+      - alert: WindlassAlertsUndelivered
+        expr: max by (job) (windlass_webhooks_waiting) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "Alerts of Windlass have been waiting for their delivery for half an hour"
+          description: "`windlass alert ls` shows the error."

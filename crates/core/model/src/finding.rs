@@ -60,6 +60,8 @@ named_enum! {
         ForwardingBehind = "forwarding_behind",
         /// The command of `--on-leader` fails.
         HookFailing = "hook_failing",
+        /// The receiver for all jobs or for the cluster does not get its alerts.
+        ReceiverFailing = "receiver_failing",
         /// A control node has no key for some secrets.
         SecretsUnreadable = "secrets_unreadable",
         /// Registered jobs are pinned to a node that is not in the cluster.

@@ -44,9 +44,11 @@ fn inject(fleet: &Fleet, machine: &Machine, _: &mut Rng) {
     // A node may remember for a while that the user was missing.
     polling::within(doctor::TIMEOUT, || client.try_run(RUN_TICK));
     until_told(client, "recovered");
+    doctor::until_found(client, &["receiver_failing"], None);
+    client.run("windlass alert rm default");
     doctor::until_healthy(fleet);
 
-    client.run("windlass job rm report; windlass alert rm default");
+    client.run("windlass job rm report");
     machine.run("userdel reporter");
 }
 

@@ -11,6 +11,7 @@ mod failing;
 mod jobs;
 mod machine;
 mod network;
+mod receivers;
 mod restores;
 mod schedules;
 mod tokens;
@@ -138,6 +139,7 @@ fn examine(evidence: &Evidence) -> Findings {
         jobs::check(evidence, &mut found);
         failing::check(evidence, &mut found);
         schedules::check(evidence, &mut found);
+        receivers::check(evidence, &mut found);
         tokens::check(evidence, &mut found);
     }
     found

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::job::alerts::Trouble;
+use model::job::alerts::{AlertTarget, Trouble};
 use model::{Controllers, Load, NodeId, Resources, Roles, level};
 use model::{FaultKind, NodeFault};
 use node_cluster::peers::status::{MemberStatus, Vote};
@@ -11,8 +11,8 @@ use proto::api::Diagnosis;
 use proto::job::Forwarding;
 use proto::peer::{FailedCall, Vitals};
 use proto::record::{
-    Batch, Command, CreateCluster, CreateToken, DrainNode, Header, RegisterNode, Token,
-    command::Kind,
+    Batch, Command, CreateCluster, CreateToken, DrainNode, EndWebhook, FailWebhook, Header,
+    RegisterNode, SetReceiver, TestAlert, Token, command::Kind,
 };
 use query::{Heard, View};
 use reactor::control::Connection;
@@ -383,4 +383,49 @@ fn a_control_node_from_before_a_restore_is_to_be_replaced_and_not_started() {
 
     let found = format!("{:?}", examine(&evidence).into_list());
     assert!(found.contains(&format!("windlass node rm --force {}", id('b'))), "{found}");
+}
+
+#[test]
+fn a_default_receiver_is_named_from_a_failed_try_until_a_delivery() {
+    let mut evidence = healthy();
+    let mut commit = |kind, expected: &[&str]| {
+        apply(Arc::make_mut(&mut evidence.view), 1, kind);
+        assert_finds(&evidence, expected);
+    };
+    let ops = AlertTarget::webhook("https://example.org/hook");
+    let name = "ops".to_owned();
+    let set =
+        SetReceiver { name, receiver: Some((&ops).into()), for_jobs: true, ..Default::default() };
+    commit(Kind::SetReceiver(Box::new(set)), &[]);
+
+    let receiver = Some((&AlertTarget::Receiver("ops".to_owned())).into());
+    let test = |test| {
+        Kind::TestAlert(Box::new(TestAlert {
+            test,
+            receiver: receiver.clone(),
+            ..Default::default()
+        }))
+    };
+    let end = |id, error: &str| Kind::EndWebhook(EndWebhook { id, error: error.to_owned() });
+    commit(test(7), &[]);
+    commit(
+        Kind::FailWebhook(FailWebhook { id: 1, error: MARKER.to_owned() }),
+        &["receiver_failing"],
+    );
+    commit(end(1, MARKER), &["receiver_failing"]);
+    commit(test(8), &["receiver_failing"]);
+    commit(end(2, ""), &[]);
+}
+
+#[test]
+fn a_gpu_that_is_only_paused_is_not_missing() {
+    let mut evidence = with_registration_of_b(|register| register.missing_gpus = 1);
+    assert_finds(&evidence, &["gpu_missing b"]);
+
+    let paused = NodeFault::from(FaultKind::GpuFails).keeping_away(model::UnfitFor::Gpu(0));
+    let connections = &mut Arc::make_mut(&mut evidence.view).connections;
+    let mut connection = connections.get(&id('b')).cloned().unwrap();
+    connection.condition = [paused].into_iter().collect();
+    connections.insert(id('b'), connection);
+    assert_finds(&evidence, &["node_degraded b"]);
 }

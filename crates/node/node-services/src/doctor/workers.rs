@@ -31,7 +31,7 @@ pub(super) fn check(evidence: &Evidence, found: &mut Findings) {
                 check_directories(node, &name, found);
                 check_disk(&name, connection, found);
                 check_forwarding(&name, connection, found);
-                check_gpus(node, &name, found);
+                check_gpus(node, &name, connection, found);
             }
             Some(connection) if connection.condition.has(FaultKind::TooOld) => {}
             _ if node.drain.is_some() || node.reboot.is_some() => {}
@@ -167,8 +167,11 @@ fn check_forwarding(name: &str, connection: &Connection, found: &mut Findings) {
     found.add(Finding { detail: Some(detail.trim_end_matches(": ").to_owned()), ..finding });
 }
 
-fn check_gpus(node: &Node, name: &str, found: &mut Findings) {
-    let numbers: Vec<String> = node.missing_gpus.iter().map(|number| number.to_string()).collect();
+/// A GPU that the node has paused is a part of its condition, and comes back by itself.
+fn check_gpus(node: &Node, name: &str, connection: &Connection, found: &mut Findings) {
+    let paused = connection.condition.unfit_gpus();
+    let lost = node.missing_gpus.iter().filter(|number| !paused.contains(*number));
+    let numbers: Vec<String> = lost.map(|number| number.to_string()).collect();
     if numbers.is_empty() {
         return;
     }

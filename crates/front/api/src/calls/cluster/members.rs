@@ -198,10 +198,25 @@ fn member_to_message(status: &ClusterStatus, member: &MemberStatus) -> ClusterMe
 
 /// Whether the detail of a finding may quote a command or a variable that is kept from the observer.
 fn is_about_hidden_job(view: &View, observer: &Observer, found: &Finding) -> bool {
-    if found.kind == FindingKind::SecretsUnreadable {
+    // Their details name the secrets or the directories of anybody's jobs.
+    if found.kind == FindingKind::SecretsUnreadable || found.kind == FindingKind::NodeAvoided {
         return observer.narrowing.hides_any();
     }
     let Some(schedule) = &found.schedule else { return false };
     let job = schedule.split_once(':').map_or(schedule.as_str(), |(job, _)| job);
     found.kind == FindingKind::ScheduleFailing && sight_of_job(view, observer, job) < Sight::Details
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_directories_of_others_are_kept_from_those_who_see_only_their_own_details() {
+        let found = Finding::new(FindingKind::NodeAvoided, "node b lacks a directory");
+        let mut observer = Observer::default();
+        assert!(!is_about_hidden_job(&View::default(), &observer, &found));
+        observer.narrowing.is_own_details = true;
+        assert!(is_about_hidden_job(&View::default(), &observer, &found));
+    }
 }
