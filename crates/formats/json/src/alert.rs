@@ -177,10 +177,11 @@ pub struct SetReceiver {
     /// A mail address or a URL.
     #[schema(required)]
     pub receiver: Receiver,
-    /// Whether it gets the alerts about the cluster.
-    pub for_cluster: bool,
+    /// Whether it gets the alerts about the cluster. If this is left out, that stays as it is.
+    pub for_cluster: Option<bool>,
     /// Whether it is a default receiver: it gets the alerts that registered jobs send to nobody else.
-    pub for_jobs: bool,
+    /// If this is left out, that stays as it is.
+    pub for_jobs: Option<bool>,
     /// A human-readable reason.
     #[schema(max_length = 1000)]
     pub reason: Option<String>,

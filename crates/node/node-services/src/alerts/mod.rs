@@ -19,13 +19,14 @@ use system::blocking::in_place;
 /// Longer than one try can take.
 const TEST_TIMEOUT: Duration = Duration::from_secs(45);
 
-/// The alerts that a named receiver gets without being named by a job.
+/// The alerts that a named receiver gets without being named by a job. `None` changes nothing, so that a new
+/// address does not end them.
 #[derive(Clone, Copy, Debug)]
 pub struct Subscriptions {
     /// Those about the cluster.
-    pub for_cluster: bool,
+    pub for_cluster: Option<bool>,
     /// Those that registered jobs send to nobody else.
-    pub for_jobs: bool,
+    pub for_jobs: Option<bool>,
 }
 
 /// Lists and tests alerts, and changes their settings.
@@ -108,14 +109,19 @@ impl Alerts<'_> {
             let why = "the name of a receiver has at most 200 letters, digits, `.`, `_` and `-`, and a letter first";
             return Err(Refused::invalid(why));
         }
+        let view = self.state.view().await?;
         if target.is_none() {
-            check_removal(&self.state.view().await?.state, &name)?;
+            check_removal(&view.state, &name)?;
         }
+
+        let alerts = view.state.alerts();
+        let for_cluster = subscriptions.for_cluster.unwrap_or(alerts.for_cluster().contains(&name));
+        let for_jobs = subscriptions.for_jobs.unwrap_or(alerts.for_jobs().contains(&name));
         let set = record::SetReceiver {
             name,
             receiver: target.map(Into::into),
-            for_cluster: subscriptions.for_cluster,
-            for_jobs: subscriptions.for_jobs,
+            for_cluster,
+            for_jobs,
             because: Some(because.into()),
             from: self.committer.source(),
         };

@@ -40,9 +40,15 @@ pub(super) struct SetArgs {
     /// else, without their output, and only a few for each job and hour.
     #[arg(long)]
     jobs: bool,
+    /// No longer send those of all jobs
+    #[arg(long, conflicts_with = "jobs", hide_short_help = true)]
+    no_jobs: bool,
     /// Also send cluster alerts, such as a lost node
     #[arg(long)]
     cluster: bool,
+    /// No longer send cluster alerts
+    #[arg(long, conflicts_with = "cluster", hide_short_help = true)]
+    no_cluster: bool,
     /// Add a header to each request; VALUE may be `secret:NAME`
     #[arg(long = "header", value_name = "NAME=VALUE", value_parser = header)]
     headers: Vec<(String, TextOrSecret)>,
@@ -76,7 +82,18 @@ fn header(text: &str) -> Result<(String, TextOrSecret), String> {
 }
 
 pub(super) async fn set(client: &Client, args: SetArgs) -> Result<(), Failure> {
-    let SetArgs { named, mut receiver, jobs, cluster, headers, secret, output, no_output } = args;
+    let SetArgs {
+        named,
+        mut receiver,
+        jobs,
+        no_jobs,
+        cluster,
+        no_cluster,
+        headers,
+        secret,
+        output,
+        no_output,
+    } = args;
     match &mut receiver {
         AlertTarget::Webhook(webhook) => {
             webhook.headers = headers;
@@ -89,15 +106,13 @@ pub(super) async fn set(client: &Client, args: SetArgs) -> Result<(), Failure> {
         AlertTarget::Mail { output, .. } => *output = !no_output,
         AlertTarget::Receiver(_) | AlertTarget::Job(_) => {}
     }
-    let also = subscriptions(jobs, cluster);
-    let done = format!("{0}: set{also}; `windlass alert test {0}` tries it", named.name);
     let request = SetReceiverRequest {
         receiver: Some((&receiver).into()),
-        for_cluster: cluster,
-        for_jobs: jobs,
+        for_cluster: (cluster || no_cluster).then_some(cluster),
+        for_jobs: (jobs || no_jobs).then_some(jobs),
         ..SetReceiverRequest::default()
     };
-    change(client, named, request, done).await
+    change(client, named, request).await
 }
 
 /// What a receiver gets without being named by a job, as the end of a sentence.
@@ -111,24 +126,31 @@ fn subscriptions(for_jobs: bool, for_cluster: bool) -> &'static str {
 }
 
 pub(super) async fn remove(client: &Client, args: RemoveArgs) -> Result<(), Failure> {
-    let done = format!("{}: removed", args.name);
-    change(client, args, SetReceiverRequest::default(), done).await
+    change(client, args, SetReceiverRequest::default()).await
 }
 
 async fn change(
     client: &Client,
     RemoveArgs { name, reason, json }: RemoveArgs,
     request: SetReceiverRequest,
-    done: String,
 ) -> Result<(), Failure> {
     let what = format!(
         "{} the receiver `{name}`",
         if request.receiver.is_some() { "set" } else { "remove" }
     );
-    let request = SetReceiverRequest { name, reason, actor: user::actor(), ..request };
+    let request =
+        SetReceiverRequest { name: name.clone(), reason, actor: user::actor(), ..request };
     let settings = client.jobs().set_receiver(request).await;
     let settings = settings.map_err(|status| client.failure(&what, &status))?.into_inner();
-    if json { out::json(&json::AlertSettings::from(&settings)) } else { out::line(done) }
+    if json {
+        return out::json(&json::AlertSettings::from(&settings));
+    }
+
+    let Some(set) = settings.receivers.iter().find(|one| one.name == name) else {
+        return out::line(format!("{name}: removed"));
+    };
+    let also = subscriptions(set.for_jobs, set.for_cluster);
+    out::line(format!("{name}: set{also}; `windlass alert test {name}` tries it"))
 }
 
 pub(super) async fn list(client: &Client, args: ListArgs) -> Result<(), Failure> {

@@ -285,7 +285,12 @@ fn a_default_receiver_hears_of_all_registered_jobs_but_reads_nothing_of_theirs()
     apply(&node, "name: absent\ntasks: [{command: [/MARKER]}]");
     assert!(done(line(&node, "job show quiet")).contains("default_receivers: false"));
     done(line(&node, &format!("alert set ops {} --jobs --output", hook.url)));
-    assert_eq!(line(&node, "alert receivers --json").json()["for_jobs"][0], "ops");
+    let for_jobs = |flags: &str| {
+        line(&node, &format!("alert set ops {} --output --json{flags}", hook.url)).json()["for_jobs"]
+            [0]
+            == "ops"
+    };
+    assert_eq!(["", " --no-jobs", "", " --jobs"].map(for_jobs), [true, false, false, true]);
 
     line(&node, "run -- false");
     run_tick(&node, "quiet");
