@@ -3,6 +3,8 @@
 //! History has the same ends. But it forgets them, differs between nodes, and is too slow to be
 //! searched for each job at each scrape of the metrics.
 
+use std::collections::BTreeSet;
+
 use model::{RunId, TaskState};
 use proto::record::SnapshotJobHealth;
 
@@ -12,6 +14,8 @@ use crate::run::Run;
 const QUIET_MS: u64 = 3_600_000;
 /// How many characters of the summary of a failure are kept.
 const SUMMARY_CHARS_MAX: usize = 300;
+/// How many of the nodes on which a job has failed are kept.
+const FAILED_NODES_MAX: usize = 64;
 
 /// The latest ends of a job's runs, however those were started.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -26,6 +30,8 @@ pub struct JobHealth {
     pub last_failure: Option<RunFailure>,
     /// The nodes that all of those failed runs were aimed at; empty unless they had the same aim.
     aim_of_failures: Vec<String>,
+    /// The nodes on which those runs have failed first, in their tasks on each node.
+    pub(crate) failed_nodes: BTreeSet<String>,
     /// When the default receivers got the last alert, unless they have been told of a recovery since.
     alerted_ms: Option<u64>,
     /// When they were last told of a recovery.
@@ -85,12 +91,18 @@ impl JobHealth {
             TaskState::Succeeded => {
                 self.succeeded_ms = Some(now_ms);
                 self.failures = 0;
+                self.failed_nodes.clear();
             }
             _ => {
                 let aim = last.spec.aimed_at();
                 let is_same = self.failures == 0 || aim == self.aim_of_failures;
                 self.aim_of_failures = if is_same { aim.to_vec() } else { Vec::new() };
                 self.failures = self.failures.saturating_add(1);
+                let tasks = last.tasks.iter().zip(&last.spec.tasks);
+                let failed = tasks
+                    .filter_map(|(task, spec)| spec.node_of(task.first_failure.as_ref()?.ordinal));
+                let room = FAILED_NODES_MAX.saturating_sub(self.failed_nodes.len());
+                self.failed_nodes.extend(failed.take(room).map(str::to_owned));
                 self.last_failure = Some(RunFailure {
                     run,
                     could_not_start: state == TaskState::Dead && !has_started,
@@ -144,6 +156,7 @@ impl JobHealth {
             recovered_ms: self.recovered_ms,
             unsent: self.unsent,
             aim_of_failures: self.aim_of_failures.clone(),
+            failed_nodes: self.failed_nodes.iter().cloned().collect(),
         }
     }
 
@@ -170,6 +183,7 @@ impl JobHealth {
             recovered_ms: item.recovered_ms,
             unsent: item.unsent,
             aim_of_failures: item.aim_of_failures,
+            failed_nodes: item.failed_nodes.into_iter().collect(),
         })
     }
 }

@@ -60,13 +60,28 @@ fn tell_job(state: &mut State, context: &Context, run: RunId, last: &Run, is_tic
     }
     let id = JobId::new(&last.spec.namespace, &last.spec.name);
     let has_schedules = state.jobs.get(&id).is_some_and(|job| !job.schedules.is_empty());
-    let Some(health) = state.jobs.health_mut(&id) else { return };
+    let Some(before) = state.jobs.health_mut(&id).cloned() else { return };
     let has_succeeded = last.verdict().state == model::TaskState::Succeeded;
-    if has_succeeded && !health.is_proved_by(last, has_schedules) {
+    let has_skipped_failure = before.failed_nodes.iter().any(|name| has_skipped(state, last, name));
+    if has_succeeded && (has_skipped_failure || !before.is_proved_by(last, has_schedules)) {
         return;
     }
+    let Some(health) = state.jobs.health_mut(&id) else { return };
     health.note_end(run, last, context.now_ms);
     default_receivers::run_ended(state, context, &id, run, last, is_tick);
+}
+
+/// Whether a run that ends now has skipped the node with this name. A run only counts its skipped elements, so this
+/// goes by whether the node still takes no such work.
+fn has_skipped(state: &State, run: &Run, name: &str) -> bool {
+    let nodes = state.element_nodes();
+    let Some(node) = nodes.get(name) else { return false };
+    run.tasks.iter().zip(&run.spec.tasks).any(|(task, spec)| {
+        task.ended.get(&model::TaskState::Skipped).is_some_and(|count| *count > 0)
+            && spec.each_node.is_some()
+            && spec.sweep.list.iter().any(|own| own == name)
+            && (!node.takes_work_like(spec) || node.planned_drain.is_some())
+    })
 }
 
 /// Returns whether the run was that of a tick, whose schedule has raised its alerts.
