@@ -28,6 +28,13 @@ pub(crate) fn variables(
     selected
 }
 
+/// Whether a list takes values from the caller's variables.
+pub(crate) fn takes_own(list: &str) -> bool {
+    let is_nothing =
+        |entry: &str| ["NONE", "NIL"].iter().any(|word| entry.eq_ignore_ascii_case(word));
+    entries(list).iter().any(|entry| !entry.contains('=') && !is_nothing(entry))
+}
+
 /// Splits at commas that are not in quotes, and removes the quotes.
 fn entries(list: &str) -> Vec<String> {
     let mut entries = Vec::new();

@@ -17,8 +17,12 @@ pub(crate) async fn describe(
 ) -> Result<String, Failure> {
     super::check(job)?;
     let task = &job.tasks[0];
+    let now_ms = system::now_ms();
+    let start_ms = now_ms.max(job.graph.earliest_start_ms(now_ms));
+    let ends_by = |at_ms| task.timeout_ms > 0 && start_ms + task.timeout_ms <= at_ms;
     let has_room = |node: &NodeStatus| {
         node.state.parse() == Ok(NodeState::Ready)
+            && node.planned_drain.as_ref().is_none_or(|drain| ends_by(drain.at_ms))
             && fits(task, node, &node.reserved.clone().unwrap_or_default())
     };
 
@@ -32,12 +36,7 @@ pub(crate) async fn describe(
         Failure::new("allocation failure: Requested node configuration is not available")
     })?;
 
-    let now_ms = system::now_ms();
-    let start_ms = if nodes.iter().all(has_room) {
-        now_ms.max(job.graph.earliest_start_ms(now_ms))
-    } else {
-        0
-    };
+    let start_ms = if nodes.iter().all(has_room) { start_ms } else { 0 };
     Ok(format!(
         "Job 0 to start at {} using {} processors on nodes {} in partition {}",
         time::shown(start_ms, &context.zone),

@@ -29,6 +29,16 @@ pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u
     let mut flags = parse(words, job.as_ref())?;
     match (&flags.jobid, &job) {
         (Some(id), Some(job)) => require_current_job(id, job)?,
+        (Some(_), None)
+            if flags.job.export.as_deref().is_some_and(crate::job::export::takes_own) =>
+        {
+            return Err(Failure::new(
+                "--export: with `--jobid`, the step cannot get your variables",
+            )
+            .hint(
+                "give each value, as in `--export=NAME=\"$NAME\"`; the step has those of its job",
+            ));
+        }
         (Some(id), None) => return join::execute(id, flags.pty, words, &context()?).await,
         (None, _) => {}
     }

@@ -145,6 +145,8 @@ fn a_step_from_outside_shares_the_cpus_of_its_job() {
     let shown = site.out(&format!("mkdir sub; cd sub; echo in | srun --jobid 1_6 {step} | sort"));
     assert_eq!(shown, "3.0 sub in\n3.1 sub in\n");
     assert_eq!(site.sh("srun --jobid=2 -n1 sh -c 'exit 7'").0.status.code(), Some(7));
+    refused(site.sh("srun --jobid=2 --export=HOME true"), "cannot get your variables");
+    assert_eq!(site.out("srun --jobid=2 -n1 --export=A=1 sh -c 'echo $A'"), "1\n");
 
     let holds = format!("srun --jobid 2 sh -c 'touch held; {script}'");
     let mut holder = site.shell(&holds).spawn().unwrap();

@@ -55,3 +55,13 @@ fn a_pending_job_gets_other_dependencies_or_none() {
     site.out("scontrol update JobId=2 Dependency=afternotok:3");
     site.until("sacct -nP -j 2 -o state", "CANCELLED\n");
 }
+
+#[test]
+fn a_trial_promises_no_start_that_would_run_into_a_planned_drain() {
+    let site = Site::new();
+    done(line(&site, "node drain n1 --at 2h"));
+    let starts = |minutes: u32| {
+        !site.out(&format!("sbatch --test-only -t {minutes} --wrap true 2>&1")).contains("Unknown")
+    };
+    assert_eq!([60, 180].map(starts), [true, false]);
+}
