@@ -160,8 +160,8 @@ pub struct StartJob {
     /// Whether the run is held until it is released.
     pub hold: bool,
     /// The names or ids of the nodes to run on, each of which the job has to allow. If it has tasks that
-    /// run on each node, this applies only to those.
-    pub nodes: Vec<String>,
+    /// run on each node, this applies only to those. An empty list is refused.
+    pub nodes: Option<Vec<String>>,
     /// Whether the same tasks may run on a node that is drained. Requires the role operator.
     pub allow_drained: bool,
     /// Who is told when the run ends, in addition to the receivers of the job.

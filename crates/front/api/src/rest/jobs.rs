@@ -14,7 +14,7 @@ use serde::Deserialize;
 use utoipa::IntoParams;
 
 use super::query::limit;
-use super::request::{Body, Params};
+use super::request::{Body, NoParams, Params};
 use super::state::Rest;
 use super::submit::{created, key};
 use super::{cursor, job_file};
@@ -137,6 +137,7 @@ pub(super) async fn start(
     State(rest): State<Rest>,
     caller: Caller,
     Path(job): Path<String>,
+    _: Params<NoParams>,
     headers: HeaderMap,
     body: Body<StartJob>,
 ) -> Result<Response, Problem> {
@@ -151,6 +152,12 @@ pub(super) async fn start(
         on,
         actor,
     } = body.validated()?;
+    // A list that a script has filtered to nothing must not start the job on all its nodes.
+    if nodes.as_ref().is_some_and(Vec::is_empty) {
+        let problem = "names no node; leave it out to run on all nodes of the job";
+        return Err(Problem::parameter("nodes", problem));
+    }
+    let nodes = nodes.unwrap_or_default();
     let alerts = on.into_spec().map_err(Problem::faults)?;
     let params =
         params.into_iter().map(|(name, value)| proto::job::Variable { name, value: value.into() });

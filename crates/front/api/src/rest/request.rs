@@ -62,6 +62,11 @@ impl<T: DeserializeOwned, S: Send + Sync> FromRequestParts<S> for Params<T> {
     }
 }
 
+/// For a route that would do harm by ignoring a field of its body that was put into the query.
+#[derive(serde::Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct NoParams {}
+
 /// The `{id}` in a path: the number of a run, `last`, or the name of a job.
 pub(super) struct Id(pub(super) String);
 

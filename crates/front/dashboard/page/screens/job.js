@@ -44,7 +44,7 @@ function paramField([name, given]) {
 function Start({ id, version, definition }) {
   // No parameter can have a name with a space.
   const send = async ({ "on nodes": names, ...params }, key) => {
-    const nodes = names.split(/[\s,]+/).filter(Boolean);
+    const nodes = names.match(/[^\s,]+/g) ?? undefined;
     go(["runs", (await post(["jobs", `${id}@${version}`, "runs"], { params, nodes }, { key })).run]);
   };
   return html`<${Action} label="Run" title=${`Run ${id}@${version}`} send=${send} hasReason=${false}>

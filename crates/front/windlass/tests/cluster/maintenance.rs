@@ -53,13 +53,43 @@ fn a_registered_job_is_aimed_within_its_nodes_and_a_rerun_stays_there() {
     assert_ne!(ask(&harness, &a, "run restart --on b --idempotency-key k").0, 0);
 
     let mut with_setting = harness.command_for(&a, &["run", "restart"]);
-    let everywhere = with_setting.env("WINDLASS_RUN_ON", "b").output().unwrap();
-    assert_eq!(text(&everywhere.stdout).lines().count(), 2, "a setting aims no job");
+    let refused = with_setting.env("WINDLASS_RUN_ON", "b").output().unwrap();
+    assert!(text(&refused.stderr).contains("does not aim a job"), "{refused:?}");
+    for (query, body) in [("", json!({ "nodes": [] })), ("?nodes=a", json!({}))] {
+        let answer = a.call("POST", &format!("/v1/jobs/restart/runs{query}"), Some(body), &[]);
+        assert!(answer.status().is_client_error(), "{query}: {answer:?}");
+    }
 
     let started = a.rest("POST", "/v1/jobs/restart/runs", Some(json!({ "nodes": ["a"] })));
     let run = &started["run"];
     assert_eq!(ask(&harness, &a, &format!("wait {run}")).0, 0);
     assert_eq!(ask(&harness, &a, &format!("logs {run} --raw")).1, "soft on a");
+}
+
+#[test]
+fn a_run_that_skips_the_node_of_a_failure_is_no_recovery() {
+    let harness = Harness::new();
+    let [a, _b, _c] = cluster(&harness);
+    let file = harness.path("check.yaml");
+    let check = "{name: check, tasks: [{each_node: {allow_absent: true, wait: 1s}, cwd: /,
+        script: 'test $WINDLASS_NODE_NAME != b'}]}";
+    std::fs::write(&file, check).unwrap();
+    harness.json(&a, &["apply", file.to_str().unwrap()]).unwrap();
+    let is_failing = || {
+        let metrics = a.call("GET", "/metrics", None, &[]).body_mut().read_to_string().unwrap();
+        metrics.contains("windlass_job_consecutive_failures{name=\"check\"} 1")
+    };
+
+    assert_eq!(ask(&harness, &a, "run check").0, 1);
+    harness.json(&a, &["node", "drain", "b"]).unwrap();
+    assert_eq!(ask(&harness, &a, "run check").0, 0);
+    assert!(is_failing());
+
+    std::fs::write(&file, check.replace("!= b", "!= none")).unwrap();
+    harness.json(&a, &["apply", file.to_str().unwrap()]).unwrap();
+    harness.json(&a, &["node", "resume", "b"]).unwrap();
+    assert_eq!(ask(&harness, &a, "run check").0, 0);
+    assert!(!is_failing());
 }
 
 #[test]
@@ -116,6 +146,13 @@ fn a_planned_drain_is_explained_and_canceled_or_begins() {
     let planned = ask(&harness, &a, "node drain a --at 2h --reason kernel");
     assert!(planned.1.starts_with("a will be drained at "), "{planned:?}");
     assert_eq!(ask(&harness, &a, "run --timeout 1h --cwd / -- echo short").1, "short");
+
+    let running = ask(&harness, &a, "run -d --timeout 1h --cwd / -- sleep 600").1;
+    until("it runs", || ask(&harness, &a, &format!("status {running}")).1.contains("running"));
+    assert_eq!(ask(&harness, &a, &format!("timeout 90m {running}")).2, "");
+    let warned = ask(&harness, &a, &format!("timeout 3h {running}")).2;
+    assert!(warned.contains("the drain of node a begins before the new timeout"), "{warned}");
+    assert_eq!(ask(&harness, &a, &format!("cancel {running}")).0, 0);
 
     let long = ask(&harness, &a, "run -d --timeout 3h --cwd / -- true").1;
     let why = ask(&harness, &a, &format!("why {long}")).1;

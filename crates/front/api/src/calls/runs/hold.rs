@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use model::{JobGraph, ReasonCode, Role};
-use node_services::Refused;
+use model::{JobGraph, ReasonCode, Role, RunId};
 use node_services::run_control::RunUpdate;
+use node_services::{Refused, View};
 use proto::api::*;
 
 use crate::auth::caller::Caller;
@@ -101,7 +101,7 @@ impl Service {
 
         let mut warnings = Vec::new();
         for run in &runs {
-            warnings.extend(self.old_timeout_warning(*run).await);
+            warnings.extend(self.timeout_warnings(*run).await);
         }
         Ok(SetTimeoutResponse { runs, warnings, other_owners })
     }
@@ -130,9 +130,15 @@ impl Service {
         let run = handle.run_control().update(&id, update, caller.may_change_all(), cause).await?.0;
         let mut warnings = Vec::new();
         if timeout_ms.is_some() {
-            warnings.extend(self.old_timeout_warning(run).await);
+            warnings = self.timeout_warnings(run).await;
         }
         Ok(UpdatedRun { run, other_owners, warnings })
+    }
+
+    /// Says what may end the attempts of a run before the timeout that it has just got.
+    async fn timeout_warnings(&self, run: u64) -> Vec<String> {
+        let of_drain = drain_warning(&self.handle.state().applied_view(), RunId(run));
+        self.old_timeout_warning(run).await.into_iter().chain(of_drain).collect()
     }
 
     /// Returns a warning if `run`, whose timeout was just changed, has attempts on nodes that do not respond.
@@ -154,4 +160,22 @@ impl Service {
             "{nodes}, the old timeout applies there, and may still end the tasks of run {run}"
         ))
     }
+}
+
+/// Returns a warning if an attempt of a run could still be running when the planned drain of its node begins.
+fn drain_warning(view: &View, id: RunId) -> Option<String> {
+    let state = &view.state;
+    let run = state.run(id)?;
+    for (task, position) in run.tasks.iter().zip(0..) {
+        for live in task.live.values() {
+            let runs_into = |node| state.runs_into_drain(node, (id, position), live.placed_ms);
+            if state.node(live.node).is_some_and(runs_into) {
+                let name = view.node_name(live.node);
+                return Some(format!(
+                    "the drain of node {name} begins before the new timeout, and may end the tasks of run {id}"
+                ));
+            }
+        }
+    }
+    None
 }

@@ -189,10 +189,11 @@ pub(crate) async fn execute(mut args: Args, target: Target, verbose: bool) -> Re
 /// Runs the job file, the registered job or the command that the line names.
 async fn dispatch(args: &Args, target: &Target, verbose: bool) -> Result<u8, Failure> {
     if let Some(path) = &args.file {
+        let aim = args.job.nodes.aim()?;
         let (mut job, directory) =
             file::job(path, None, &args.params, args.job.secrets()?, |job| {
                 job.alerts.extend(args.alerts.alerts());
-                job.aim(&args.job.nodes.aim());
+                job.aim(&aim);
                 args.job.add_to(job)
             })?;
         file::keep_only(&mut job, &args.only)?;
@@ -343,7 +344,7 @@ async fn start(args: &Args, mut client: Client, work: Work, verbose: bool) -> Re
             let after = after.iter().map(Into::into).collect();
             let run = Some(RegisteredRun { after, ..run });
             // A node that knows no aim has to refuse the request, and not start the job everywhere.
-            match args.job.nodes.aim() {
+            match args.job.nodes.aim()? {
                 aim if aim == Aim::default() => request.registered = run,
                 Aim { nodes, allow_drained } => {
                     request.aimed = Some(AimedRun { run, nodes, allow_drained });

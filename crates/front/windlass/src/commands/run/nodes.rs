@@ -3,6 +3,7 @@
 use model::job::Aim;
 use model::{Constraint, NodeSelection};
 
+use crate::failure::Failure;
 use crate::global_flags::is_on_line;
 
 #[derive(clap::Args, Debug)]
@@ -45,10 +46,18 @@ impl NodeArgs {
     }
 
     /// Where a registered job or the job of a file is aimed. Settings are for commands, and aim neither.
-    pub(super) fn aim(&self) -> Aim {
-        Aim {
-            nodes: if is_on_line("--on") { self.on.clone() } else { Vec::new() },
-            allow_drained: self.allow_drained && is_on_line("--allow-drained"),
+    pub(super) fn aim(&self) -> Result<Aim, Failure> {
+        let is_aimed = is_on_line("--on");
+        // A variable may be meant for just this call, which must then not run on all nodes.
+        if !is_aimed && std::env::var_os("WINDLASS_RUN_ON").is_some_and(|value| !value.is_empty()) {
+            return Err(Failure::usage(
+                "`WINDLASS_RUN_ON` is for commands, and does not aim a job",
+            )
+            .hint("give `--on NODE`, or unset the variable to run the job where it says"));
         }
+        Ok(Aim {
+            nodes: if is_aimed { self.on.clone() } else { Vec::new() },
+            allow_drained: self.allow_drained && is_on_line("--allow-drained"),
+        })
     }
 }
