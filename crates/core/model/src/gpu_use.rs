@@ -45,7 +45,7 @@ impl GpuUse {
         }
         let mut able: Vec<(u64, usize)> =
             self.free(has, wants).filter(|(free, _)| *free >= wants.min(WHOLE)).collect();
-        able.sort_unstable();
+        able.sort_unstable_by_key(|(free, at)| (*free, has.failed.contains(*at), *at));
         GpuSet(able.iter().take(wants.div_ceil(WHOLE) as usize).map(|(_, at)| 1 << at).sum())
     }
 
@@ -101,7 +101,12 @@ mod tests {
 
     #[test]
     fn several_gpus_are_whole_cards_if_the_node_has_enough() {
-        let has = NodeGpus { count: 4, missing: GpuSet(0b00100), slices: GpuSet(0b00011) };
+        let has = NodeGpus {
+            count: 4,
+            missing: GpuSet(0b00100),
+            slices: GpuSet(0b00011),
+            ..NodeGpus::default()
+        };
         let chosen = ["1", "2", "3"].map(|amount| GpuUse::NONE.choose(has, &gpus(amount)).0);
         assert_eq!(chosen, [0b00001, 0b11000, 0b01011]);
         assert_eq!(GpuUse::NONE.fit_count(has, &gpus("2")), 1);

@@ -27,6 +27,8 @@ pub struct NodeGpus {
     pub missing: GpuSet,
     /// Those that are only a slice of a card.
     pub slices: GpuSet,
+    /// Those on which the last attempt has failed. Of GPUs that are equally free, they are given out last.
+    pub failed: GpuSet,
 }
 
 impl NodeGpus {
@@ -40,6 +42,13 @@ impl NodeGpus {
         let only_whole =
             amount > WHOLE && offered.clone().filter(is_whole).count() as u64 * WHOLE >= amount;
         offered.filter(move |at| !only_whole || is_whole(at))
+    }
+
+    /// The value of `failed` after a failure on these GPUs. It begins anew when it has all, so that they take turns.
+    pub fn failed_after(self, used: GpuSet) -> GpuSet {
+        let failed = GpuSet(self.failed.0 | used.0);
+        let has_all = self.usable_for(WHOLE).all(|at| failed.contains(at));
+        if has_all && used.0 != 0 { used } else { failed }
     }
 
     /// Whether one of them has this number.

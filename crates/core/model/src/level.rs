@@ -194,5 +194,7 @@ levels! {
         SHARED_DIRECTORIES,
         /// The limit of an array, and the runs that a run waits for, can be changed.
         UPDATED_RUNS,
+        /// A GPU on which the last attempt has failed is given out last.
+        FAILED_GPUS_LAST,
     }
 }

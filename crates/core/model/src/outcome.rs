@@ -39,7 +39,7 @@ pub enum NotStarted {
     NotExecutable(String),
     /// The node could not set up what the process needs, such as its user or pipes.
     Refused(String),
-    /// The node lacks the working directory, which another may have. History keeps it as `Refused`.
+    /// The node lacks the working directory or that of an output file, which another may have. History keeps it as `Refused`.
     NoDirectory(String),
     /// The node temporarily lacked resources, such as processes, memory or file descriptors.
     Transient(String),
@@ -229,7 +229,7 @@ impl Outcome {
         self.stopped == Some(StopCause::Checkpoint) && self.results.checkpoint.is_some()
     }
 
-    /// Whether the start failed because the node lacks the working directory.
+    /// Whether the start failed because the node lacks a directory.
     pub fn lacks_directory(&self) -> bool {
         matches!(self.ending, Ending::NotStarted(NotStarted::NoDirectory(_)))
     }

@@ -20,7 +20,7 @@ pub enum UnfitFor {
     /// The same for a directory that does not exist on the node. It may just be mistyped, so the work is kept away
     /// only after another node was seen to have it, and never if it has no choice of nodes.
     MissingDirectory {
-        /// The first part of a working directory that is missing.
+        /// The first part of a directory that is missing.
         path: String,
         /// Whether its parent looks like a mount point without its file system.
         is_unmounted: bool,
@@ -57,9 +57,7 @@ impl UnfitFor {
         match self {
             Self::Nothing | Self::Gpu(_) => false,
             Self::MissingDirectory { .. } if task.is_pinned() => false,
-            Self::Directory(_) | Self::MissingDirectory { .. } => {
-                paths_on_node(task).any(|path| self.covers(path))
-            }
+            Self::Directory(_) | Self::MissingDirectory { .. } => self.is_needed_by(task),
             Self::DiskSpace => !task.may_use_disk_reserve(),
             Self::ContainerEngine => !task.container.image.is_empty(),
             Self::DataDisk | Self::AllWork => true,
@@ -77,6 +75,11 @@ impl UnfitFor {
     /// Whether a path is the directory of this work, or below it.
     pub fn covers(&self, path: &str) -> bool {
         self.directory().is_some_and(|directory| is_within(path, directory))
+    }
+
+    /// Whether the start of a task opens the directory of this work, or something below it.
+    pub fn is_needed_by(&self, task: &TaskSpec) -> bool {
+        paths_on_node(task).any(|path| self.covers(path))
     }
 
     /// Whether it is about a directory that does not exist on the node.

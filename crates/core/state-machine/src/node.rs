@@ -32,6 +32,8 @@ pub struct Node {
     pub missing_gpus: GpuSet,
     /// The GPUs that are only a slice of a card.
     pub gpu_slices: GpuSet,
+    /// The GPUs on which the last attempt has failed.
+    pub failed_gpus: GpuSet,
     /// Its labels.
     pub labels: BTreeMap<String, String>,
     /// The version of its binary.
@@ -244,7 +246,12 @@ impl Node {
     /// The GPUs that it has reported, including those that are drained.
     pub fn reported_gpus(&self) -> NodeGpus {
         let count = self.counted.get(gpus::NAME) / gpus::WHOLE;
-        NodeGpus { count, missing: self.missing_gpus, slices: self.gpu_slices }
+        NodeGpus {
+            count,
+            missing: self.missing_gpus,
+            slices: self.gpu_slices,
+            failed: self.failed_gpus,
+        }
     }
 
     /// The GPUs that attempts can get.

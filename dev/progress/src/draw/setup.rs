@@ -98,6 +98,8 @@ fn name_each_field(node: Node) {
         allocated,
         counted_in_use,
         gpus_in_use,
+        // The features `Fails` and `BadNode` lead to this.
+        failed_gpus,
         // The setting `Prefetch` leads to these.
         prefetched,
         prefetched_seq_min,

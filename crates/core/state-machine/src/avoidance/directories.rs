@@ -1,6 +1,6 @@
 //! Tells a directory that one node lacks from one that is mistyped.
 //!
-//! A node reports each working directory that it has not found, and cannot know which of the two it is. The report is
+//! A node reports each directory for work or output that it has not found, and cannot know which of the two it is. The report is
 //! *confirmed* when a task uses that directory on another node. Only then does it keep work away, as an unmet need,
 //! until the node no longer reports it. A task whose directory no node is known to have must never wait because of it.
 
@@ -14,7 +14,7 @@ use crate::state::State;
 /// The most attempts on other nodes that are searched for one that uses a directory.
 const SEARCHED_MAX: usize = 1024;
 
-/// Notes that an element has not found its working directory on a node. Returns true if its task is kept away from
+/// Notes that an element has not found one of its directories on a node. Returns true if its task is kept away from
 /// there now, and has another node to wait for.
 pub(super) fn note_lacking(state: &mut State, element: Element, id: NodeId) -> bool {
     let Some(run) = state.runs.get_if_decoded(element.run) else { return false };
@@ -35,7 +35,7 @@ pub(super) fn note_lacking(state: &mut State, element: Element, id: NodeId) -> b
     true
 }
 
-/// Notes that an element has succeeded, whose task has lacked its working directory on another node.
+/// Notes that an element has found the directories that its task has lacked on another node.
 pub(super) fn note_found_elsewhere(state: &mut State, element: Element, lacking: NodeId) {
     let Some(run) = state.runs.get_if_decoded(element.run) else { return };
     let spec = &run.spec.tasks[element.task as usize];
@@ -44,9 +44,22 @@ pub(super) fn note_found_elsewhere(state: &mut State, element: Element, lacking:
     }
 }
 
-/// What a node reports as missing of a task's working directory.
+/// Notes that an element has started. If it is the member of a gang in which a start has failed, it shows that the
+/// directory which another member lacked is not mistyped. A gang has no success that could show this.
+pub(super) fn note_member_started(state: &mut State, element: Element) {
+    let Some(run) = state.runs.get_if_decoded(element.run) else { return };
+    if run.spec.tasks[element.task as usize].gang.is_none() || !run.sites.has_failures() {
+        return;
+    }
+    let reporting = state.nodes.values().filter(|node| !node.missing_directories.is_empty());
+    for lacking in Vec::from_iter(reporting.map(|node| node.id)) {
+        note_found_elsewhere(state, element, lacking);
+    }
+}
+
+/// What a node reports as missing of the directories that a task needs.
 fn missing_for<'a>(node: &'a Node, spec: &TaskSpec) -> Option<&'a UnfitFor> {
-    node.missing_directories.iter().find(|missing| missing.covers(&spec.cwd))
+    node.missing_directories.iter().find(|missing| missing.is_needed_by(spec))
 }
 
 fn confirm(state: &mut State, id: NodeId, missing: UnfitFor) {
@@ -87,7 +100,7 @@ fn is_used_elsewhere(state: &State, own: RunId, spec: &TaskSpec, missing: &Unfit
     let is_witness = |assigned: &Assigned| {
         let Some(run) = state.runs.get_if_decoded(assigned.run) else { return false };
         let other = &run.spec.tasks[assigned.task as usize];
-        let is_there = missing.covers(&other.cwd) || (*is_unmounted && is_in_mount(&other.cwd));
+        let is_there = missing.is_needed_by(other) || (*is_unmounted && is_in_mount(&other.cwd));
         let is_on_node = other.container.image.is_empty() && other.container.rootfs.is_empty();
         if !is_there || !is_on_node || assigned.prefetched {
             return false;

@@ -32,6 +32,9 @@ pub(crate) fn note_end(
     if context.level < level::FAILING_NODES {
         return false;
     }
+    if context.level >= level::SHARED_DIRECTORIES && outcome.started_us > 0 {
+        directories::note_member_started(state, element);
+    }
     let Some(run) = state.runs.get_if_decoded(element.run) else { return false };
     let spec = &run.spec.tasks[element.task as usize];
     let is_given_up = is_given_up(context, spec, outcome);
@@ -46,6 +49,9 @@ pub(crate) fn note_end(
     let has_choice = state.nodes.len() > 1 && spec.gang.is_none();
     let is_unwanted = spec.retries.not_on.includes(outcome);
     count_site(state, element, &live, evidence);
+    if context.level >= level::FAILED_GPUS_LAST {
+        note_gpu(state, &live, evidence);
+    }
     let is_kept_away = context.level >= level::SHARED_DIRECTORIES
         && outcome.lacks_directory()
         && directories::note_lacking(state, element, live.node);
@@ -150,6 +156,23 @@ fn count_site(state: &mut State, element: Element, live: &ActiveAttempt, evidenc
     }
 }
 
+/// Lets the next attempts on a node prefer other GPUs to one on which an attempt has failed. Jobs that arrive one by
+/// one would otherwise all get the same bad GPU, and nothing could show that it is the GPU.
+fn note_gpu(state: &mut State, live: &ActiveAttempt, evidence: Evidence) {
+    let Some(node) = state.node(live.node) else { return };
+    let Some(used) = node.assigned.get(&live.seq).map(|assigned| assigned.gpus) else { return };
+    let failed = match evidence {
+        Evidence::Works => GpuSet(node.failed_gpus.0 & !used.0),
+        Evidence::Fails => node.gpus().failed_after(used),
+        Evidence::FailsToStart => return,
+    };
+    if failed != node.failed_gpus
+        && let Some(node) = state.node_mut(live.node)
+    {
+        node.failed_gpus = failed;
+    }
+}
+
 /// Adds the attempt to the track record of its task. Only a failure begins a record.
 fn update_record(
     state: &mut State,
@@ -236,6 +259,7 @@ fn has_room_elsewhere(state: &State, run: &Run, element: Element, tried: &[NodeI
     let others =
         state.nodes.values().filter(|node| !tried.contains(&node.id) && node.takes_work_like(spec));
     others
+        .filter(|node| !state.runs_into_drain(node, (element.run, element.task), state.time_ms()))
         .filter(|node| !node.is_overflow() || node.is_asked_for(demand.requirements))
         .any(|node| Room::now(node, NodeLimits::default()).fit(&demand, 1).is_ok())
 }

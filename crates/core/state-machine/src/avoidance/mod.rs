@@ -19,7 +19,7 @@ pub(crate) mod snapshot;
 
 use std::sync::Arc;
 
-use model::{NodeId, RunId, TaskPosition};
+use model::{NodeId, RunId, TaskPosition, level};
 
 pub(crate) use ends::{grant_gang_another_start, note_end};
 
@@ -76,11 +76,30 @@ pub(crate) fn begin_run(state: &mut State, context: &mut Context, id: RunId) {
     let Some(run) = state.run(id) else { return };
     for subject in state.track_records.subjects_of(id, &run) {
         if subject.is_in(id, &run) {
+            forget_hopeless_starts(state, context, &subject);
             let suspects = state.track_records.records[&subject].suspects.clone();
             reshape(state, &run, (id, subject.task), suspects);
             context.unreviewed.insert(subject);
         }
     }
+}
+
+/// Forgets the failed starts of a task that has found no node on which it works. Its directory or its program may have
+/// been installed since, so the record must not keep a new run from trying each node again.
+fn forget_hopeless_starts(state: &mut State, context: &Context, subject: &Subject) {
+    if context.level < level::SHARED_DIRECTORIES {
+        return;
+    }
+    let failing = state.track_records.records[subject].failing_nodes();
+    if has_better_node(state, subject, &failing) {
+        return;
+    }
+
+    if let Some(record) = state.track_records.records.get_mut(subject) {
+        record.forget_failed_starts();
+    }
+    let suspects = find_suspects(state, subject, context.now_ms);
+    set_suspects(state, subject, suspects);
 }
 
 /// Notes a placement. It may be a trial, or the first sign that the task works on another node.

@@ -213,6 +213,7 @@ impl StateBuilder {
             drained_gpus: item.drained_gpus.into_iter().map(drained_gpu).collect(),
             degraded: Some(register.degraded).filter(|why| !why.is_empty()),
             unmet_needs: crate::unmet_needs::read(&register.unmet_needs),
+            failed_gpus: model::GpuSet(item.failed_gpus),
             missing_directories: crate::unmet_needs::read(&item.missing_directories),
             unavailable_since_ms: item.unavailable_since_ms,
             ..Node::default()

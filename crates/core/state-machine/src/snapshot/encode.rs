@@ -147,6 +147,7 @@ fn node(id: NodeId, node: &Node) -> SnapshotNode {
         drain_until_ms: drain.and_then(|drain| drain.until_ms),
         drain_stops: drain.is_some_and(|drain| drain.stops),
         unavailable_since_ms: node.unavailable_since_ms,
+        failed_gpus: node.failed_gpus.0,
         missing_directories: node.missing_directories.iter().map(ToString::to_string).collect(),
         planned_drain: node.planned_drain.clone().map(Into::into),
         drained_gpus: node.drained_gpus.iter().map(drained_gpu).collect(),

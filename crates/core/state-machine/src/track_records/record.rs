@@ -126,6 +126,12 @@ impl TrackRecord {
         }
     }
 
+    /// Forgets the nodes on which the last attempt could not start.
+    pub(crate) fn forget_failed_starts(&mut self) {
+        let others = self.nodes.iter().filter(|(_, node)| !node.is_failed_start);
+        self.nodes = others.map(|(id, node)| (*id, *node)).collect();
+    }
+
     /// The nodes with more failures in a row than chance explains, in the order of their ids.
     pub(crate) fn failing_nodes(&self) -> Vec<NodeId> {
         let failures: u128 = self.nodes.values().map(|on| u128::from(on.sporadic_failures)).sum();

@@ -88,7 +88,11 @@ fn prepare(words: Vec<OsString>, mut starting: Starting) -> io::Result<Command> 
         let is_shared = order.has_siblings && is_shared(pattern);
         let opened = NamedFile::open(name.clone(), order.append || attempt > 1, is_shared);
         opened.map(Some).map_err(|error| {
-            if let Some(errno) = error.raw_os_error().filter(|errno| is_file_server_error(*errno)) {
+            // Another node may do better. It would not with a relative path, whose working directory exists.
+            let lacks_directory = |errno: i32| errno == libc::ENOENT && pattern.starts_with('/');
+            if let Some(errno) = error.raw_os_error()
+                && (is_file_server_error(errno) || lacks_directory(errno))
+            {
                 starting.fail_output(errno);
             }
             io::Error::other(format!("cannot write output to `{name}`: {error}"))

@@ -48,7 +48,7 @@ pub(super) fn directory_check(prepared: &PreparedTask, failure: &SpawnFailure) -
     let errno = failure.error.raw_os_error().unwrap_or(0);
     match failure.step {
         Step::Directory if prepared.starts_in_own_directory => Check::Done,
-        Step::Directory if errno == libc::ENOENT => Check::WantedForMissing,
+        Step::Directory | Step::Output if errno == libc::ENOENT => Check::WantedForMissing,
         Step::Mounted => Check::Wanted,
         Step::Directory | Step::Output | Step::Exec if is_file_server_error(errno) => Check::Wanted,
         _ => Check::Done,
@@ -80,6 +80,14 @@ fn directory_error(prepared: &PreparedTask, error: &io::Error) -> NotStarted {
     ))
 }
 
+/// The reason for an attempt that has not found the directory of an output file.
+fn missing_output_directory(prepared: &PreparedTask) -> NotStarted {
+    let files = prepared.prologue.iter().flat_map(|order| [&order.output, &order.error]);
+    let absolute = files.filter(|file| file.starts_with('/')).map(|file| shorten(file));
+    let named = Vec::from_iter(absolute).join("` or `");
+    NotStarted::NoDirectory(format!("cannot write output to `{named}`: its directory is missing"))
+}
+
 /// Turns a failure to spawn into the reason that the outcome reports.
 pub(super) fn classify(
     prepared: &PreparedTask,
@@ -107,6 +115,7 @@ pub(super) fn classify(
         Step::Exec => NotStarted::NotExecutable(format!("cannot execute `{program}`: {error}")),
         Step::Directory => directory_error(prepared, error),
         Step::Mounted => start_error(format!("cannot reach a path that it mounts: {error}"), error),
+        Step::Output if errno == libc::ENOENT => missing_output_directory(prepared),
         Step::Output => start_error(format!("cannot open its output file: {error}"), error),
         Step::Nice => start_error(format!("cannot set its nice value: {error}"), error),
         Step::Ulimit(resource) => {

@@ -122,6 +122,19 @@ fn a_missing_directory_is_reported_before_the_end_and_until_it_exists() {
 }
 
 #[test]
+fn the_missing_directory_of_an_output_file_is_reported_up_to_its_first_placeholder() {
+    let mut node = Node::new();
+    let top = node.path("").display().to_string();
+    assert!(node.run(&with_output(&format!("{top}of-%u/out"), &["true"]), 1).lacks_directory());
+    assert_eq!(reports(&node), []);
+
+    let outcome = node.run(&with_output(&format!("{top}logs/%j.out"), &["true"]), 2);
+    assert!(outcome.lacks_directory() && outcome.describe().contains("logs/%j.out"), "{outcome:?}");
+    let missing = UnfitFor::MissingDirectory { path: format!("{top}logs"), is_unmounted: false };
+    assert_eq!(reports(&node), [(FaultKind::DirectoryMissing, missing)]);
+}
+
+#[test]
 fn a_lack_of_permission_is_no_fault() {
     testkit::needs::root();
     let mut node = Node::new();

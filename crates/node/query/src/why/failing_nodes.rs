@@ -43,14 +43,15 @@ pub(super) fn add_site(context: &Context<'_>, answers: &mut [Why]) {
     let position = answers.iter().position(|group| failed.contains(&group.state));
     let Some(group) = answers.get_mut(position.unwrap_or(0)) else { return };
 
-    let suspect = if site.gpu.is_some() { "that GPU" } else { "that node's mounts and programs" };
-    let reason = Reason::new(
-        ReasonCode::FailureSite,
-        format!("in this run, {}", site.text),
-        format!(
-            "check {suspect}; `windlass node drain {}` takes the node out of service",
-            site.node
-        ),
-    );
+    let drain = format!("windlass node drain {}", site.node);
+    let hint = match site.gpu {
+        Some(gpu) => format!("check that GPU; `{drain} --gpu {gpu}` takes it out of service"),
+        None => {
+            format!(
+                "check that node's mounts and programs; `{drain}` takes the node out of service"
+            )
+        }
+    };
+    let reason = Reason::new(ReasonCode::FailureSite, format!("in this run, {}", site.text), hint);
     group.reasons.push(Reason { node: site.node, ..reason });
 }

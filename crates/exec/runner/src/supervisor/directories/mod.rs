@@ -7,7 +7,6 @@
 pub(super) mod probe;
 
 use std::cmp::Reverse;
-use std::path::Path;
 
 use model::job::output::OutputFiles;
 use model::{NodeCondition, NodeFault, UnfitFor};
@@ -29,7 +28,7 @@ const POLL_US: u64 = 100_000;
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Needs {
     uid: u32,
-    /// All are absolute. The first is the working directory.
+    /// All are absolute, or empty for `/`.
     directories: Vec<String>,
 }
 
@@ -41,9 +40,16 @@ impl Needs {
             return Needs { uid, directories: [&["/".to_owned()], mounted].concat() };
         }
         let cwd = if spec.cwd.starts_with('/') { spec.cwd.as_str() } else { "/" };
-        let files = spec.command.first().into_iter().chain([&output.stdout, &output.stderr]);
+        // From its first placeholder on, a name differs between attempts.
+        let patterns = [&output.stdout, &output.stderr].map(|file| file.split('%').next());
+        let files = spec
+            .command
+            .first()
+            .map(String::as_str)
+            .into_iter()
+            .chain(patterns.into_iter().flatten());
         let absolute = files.filter(|file| file.starts_with('/'));
-        let parents = absolute.filter_map(|file| Path::new(file).parent()?.to_str());
+        let parents = absolute.filter_map(|file| Some(file.rsplit_once('/')?.0));
         Needs { uid, directories: [cwd].into_iter().chain(parents).map(str::to_owned).collect() }
     }
 }
@@ -51,7 +57,7 @@ impl Needs {
 /// How far the directories of one start have been examined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Check {
-    /// The start has not found its working directory.
+    /// The start has not found its working directory, or that of an output file.
     WantedForMissing,
     /// The start hangs, or has got the error of a file server.
     Wanted,
@@ -169,10 +175,11 @@ impl Directories {
         self.faults.iter().map(of_fault).chain(of_inquiries).min()
     }
 
-    /// Returns whether the working directory is known to be missing, and then has that verified soon.
+    /// Returns whether one of the directories is known to be missing, and then has that verified soon.
     fn meet_missing(&mut self, needs: &Needs, now: u64) -> bool {
-        let Some(cwd) = needs.directories.first() else { return false };
-        let known = self.faults.iter_mut().find(|watched| watched.fault.unfit_for.covers(cwd));
+        let known = self.faults.iter_mut().find(|watched| {
+            needs.directories.iter().any(|path| watched.fault.unfit_for.covers(path))
+        });
         let Some(watched) = known else { return false };
         watched.met_at = now;
         watched.probe_at = watched.probe_at.min(now + PAUSE_US_MIN);

@@ -39,7 +39,7 @@ pub(super) struct Probe {
 }
 
 impl Probe {
-    /// Begins to look at absolute directories. Only the first is expected to exist.
+    /// Begins to look at absolute directories.
     pub(super) fn begin(directories: Vec<String>, now: u64) -> Probe {
         let answer = Arc::new(OnceLock::new());
         let shared = Arc::clone(&answer);
@@ -113,7 +113,7 @@ pub(in crate::supervisor) fn main(arguments: impl Iterator<Item = OsString>) -> 
 /// Walks down to each directory, so that a fault names the highest one that has it. Calls `announce` before each step.
 fn find_fault(directories: &[String], announce: impl Fn(&str)) -> Option<NodeFault> {
     let mut missing = None;
-    for (position, directory) in directories.iter().enumerate() {
+    for directory in directories {
         for step in steps_to(directory) {
             announce(step);
             // Unlike the attributes of a directory, those of its file system are never cached.
@@ -125,7 +125,7 @@ fn find_fault(directories: &[String], announce: impl Fn(&str)) -> Option<NodeFau
                     NodeFault::new(FaultKind::DirectoryFails, io::Error::from(errno).to_string());
                 return Some(fault.keeping_away(UnfitFor::Directory(step.to_owned())));
             }
-            if errno == rustix::io::Errno::NOENT && position == 0 {
+            if errno == rustix::io::Errno::NOENT && missing.is_none() {
                 let is_unmounted = Path::new(step).parent().is_some_and(looks_unmounted);
                 missing = Some(UnfitFor::MissingDirectory { path: step.to_owned(), is_unmounted });
             }
@@ -174,7 +174,8 @@ mod tests {
 
         assert_eq!(found([at("home/ann/work"), at("")]), missing("home/ann", true));
         assert_eq!(found([at("hone/"), at("")]), missing("hone", false));
-        assert_eq!(found([at("home"), at("logs-of-%u")]), None);
+        assert_eq!(found([at("home"), at("logs")]), missing("logs", false));
+        assert_eq!(found([at("home"), String::new()]), None);
     }
 
     #[test]

@@ -29,7 +29,7 @@ pub(super) async fn change(
     }
 
     let state = match node.drained_gpus.iter().find(|drained| drained.gpu == gpu) {
-        None => "is in service",
+        None => "is not drained",
         Some(drained) if drained.in_use => "goes to no further task; those that have it continue",
         Some(_) => "is drained",
     };

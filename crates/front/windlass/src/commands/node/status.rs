@@ -4,7 +4,7 @@ use client::{Client, Target};
 use model::counted::{shown_amount, shown_name};
 use model::{Controllers, Counted, NodeState, text};
 use proto::api::{Drain, GetNodeRequest, GetServerRequest, NodeStatus};
-use proto::job::{Forwarding, Load, Resources};
+use proto::job::{Forwarding, Load};
 
 use crate::commands::status::attempt_took;
 use crate::failure::Failure;
@@ -127,7 +127,7 @@ fn worker_facts(node: &NodeStatus) -> Vec<(&'static str, String)> {
     let free_memory = text::size(capacity.memory_bytes.saturating_sub(reserved.memory_bytes));
     facts.push(("cpus", format!("{free_cpus} of {} free", text::cpus(capacity.cpu_milli))));
     facts.push(("memory", format!("{free_memory} of {} free", text::size(capacity.memory_bytes))));
-    facts.extend(counted(&capacity, &reserved).map(|text| ("counted", text)));
+    facts.extend(counted(node).map(|text| ("counted", text)));
     facts.extend(node.load.iter().map(|load| ("machine", machine(load))));
 
     let attempts = format!("{} running, {} waiting for room", node.running, node.waiting);
@@ -221,9 +221,11 @@ fn machine(load: &Load) -> String {
 }
 
 /// The counted resources, as `license 3 of 4 free`; `None` if there are none.
-fn counted(has: &Resources, taken: &Resources) -> Option<String> {
-    let has = Counted::from(has);
-    let taken = Counted::from(taken);
+fn counted(node: &NodeStatus) -> Option<String> {
+    let has = node.capacity.as_ref().map(Counted::from).unwrap_or_default();
+    let mut taken = node.reserved.as_ref().map(Counted::from).unwrap_or_default();
+    let drained = node.drained_gpus.iter().filter(|drained| !drained.in_use).count();
+    taken.add(&Counted::of_gpus(drained as u64 * model::gpus::WHOLE));
     let free = |name: &str, amount: u64| amount.saturating_sub(taken.get(name));
     let one = |(name, amount)| {
         let [free, all] = [free(name, amount), amount].map(|amount| shown_amount(name, amount));

@@ -29,6 +29,16 @@ impl World {
         self.apply(Kind::ResumeNode(record::ResumeNode { node_id, ..Default::default() }));
     }
 
+    fn offer_three_gpus(&mut self) {
+        let capacity = model::Resources { cpu_milli: 8_000, memory_bytes: 0 };
+        self.apply(Kind::RegisterNode(record::RegisterNode {
+            node_id: node_id(0).to_bytes(),
+            supervisor_id: self.state.node(node_id(0)).unwrap().supervisor.to_bytes(),
+            capacity: Some(proto::resources(capacity, &Counted::of_gpus(3 * gpus::WHOLE))),
+            ..Default::default()
+        }));
+    }
+
     fn drain_gpu(&mut self, gpu: u32, resumes: bool) {
         let node_id = node_id(0).to_bytes();
         self.apply(Kind::DrainGpu(record::DrainGpu {
@@ -188,16 +198,33 @@ fn a_patch_on_each_node_reaches_the_drained_one() {
 }
 
 #[test]
+fn a_node_that_is_about_to_be_drained_is_no_reason_to_look_for_a_directory_again() {
+    let mut world = World::new(&[1, 1]);
+    world.plan_drain(1, 100);
+    world.submit("ann", task(1));
+    world.place();
+    let missing = model::NotStarted::NoDirectory("it is missing".to_owned());
+    world.end_as(world.attempts(|_, _| true)[0], Outcome::from_ending(Ending::NotStarted(missing)));
+    assert!(world.state.runs().is_empty());
+}
+
+#[test]
+fn jobs_that_arrive_one_by_one_get_another_gpu_after_a_failure() {
+    let mut world = World::new(&[8]);
+    world.offer_three_gpus();
+    for (gpu, code) in [(0, 1), (1, 0), (1, 1), (2, 1), (0, 1), (1, 0), (1, 0)] {
+        world.submit("ann", with_gpus(1));
+        world.place();
+        assert_eq!(world.gpus_in_use(), [[gpu]]);
+        world.end_attempt(world.attempts(|_, _| true)[0], code, None);
+        world.restart();
+    }
+}
+
+#[test]
 fn a_drained_gpu_keeps_its_task_and_gets_no_other() {
     let mut world = World::new(&[8]);
-    let capacity = model::Resources { cpu_milli: 8_000, memory_bytes: 0 };
-    let register = Kind::RegisterNode(record::RegisterNode {
-        node_id: node_id(0).to_bytes(),
-        supervisor_id: world.state.node(node_id(0)).unwrap().supervisor.to_bytes(),
-        capacity: Some(proto::resources(capacity, &Counted::of_gpus(3 * gpus::WHOLE))),
-        ..Default::default()
-    });
-    world.apply(register.clone());
+    world.offer_three_gpus();
     let holder = world.submit("ann", with_gpus(1));
     world.place();
     world.drain_gpu(0, false);
@@ -205,7 +232,7 @@ fn a_drained_gpu_keeps_its_task_and_gets_no_other() {
     world.end(holder);
 
     // It stays drained when its node reports it again, and in a snapshot.
-    world.apply(register);
+    world.offer_three_gpus();
     world.restart();
     let all = world.submit("ann", with_gpus(3));
     let small = world.submit("ann", array(3, with_gpus(1)));

@@ -22,11 +22,15 @@ impl World {
             self.place();
             let on_node = self.attempts(|_, live| live.node == node_id(node));
             let Some(attempt) = on_node.first() else { return count };
-            self.set_unmet_needs(node, &[reported]);
-            let ending = Ending::NotStarted(NotStarted::NoDirectory("it is missing".to_owned()));
-            self.end_as(*attempt, Outcome::from_ending(ending));
+            self.fail_start(*attempt, node, reported);
             count += 1;
         }
+    }
+
+    fn fail_start(&mut self, attempt: (model::NodeId, Attempt), node: usize, reported: &str) {
+        self.set_unmet_needs(node, &[reported]);
+        let ending = Ending::NotStarted(NotStarted::NoDirectory("it is missing".to_owned()));
+        self.end_as(attempt, Outcome::from_ending(ending));
     }
 
     fn kept_away_from(&self, node: usize) -> Vec<UnfitFor> {
@@ -102,6 +106,58 @@ fn a_success_on_another_node_shows_that_the_directory_is_not_mistyped() {
 
     world.end(run);
     assert_eq!(world.kept_away_from(0).len(), 1);
+}
+
+#[test]
+fn jobs_stay_away_from_a_node_that_lacks_the_directory_of_their_output() {
+    let mut logged = task(1);
+    logged.process.output.stdout = "/scratch/logs/%j.out".to_owned();
+    let mut world = World::new(&[1, 1]);
+    for _ in 0..12 {
+        world.submit("ann", logged.clone());
+    }
+    assert_eq!(world.lack(0, "missing:/scratch"), 1);
+    assert_eq!((world.state.runs().len(), world.kept_away_from(0).len()), (12, 1));
+}
+
+#[test]
+fn the_member_of_a_gang_that_has_started_shows_that_the_directory_is_not_mistyped() {
+    let gang = Some(model::Gang { size: 2, ..Default::default() });
+    let mut world = World::new(&[1, 1]);
+    world.submit("ann", TaskSpec { gang, ..in_directory("/data/ann") });
+    let plan = world.plan();
+    commit(&mut world.state, world.now_ms, plan);
+    world.fail_start(world.attempts(|_, live| live.node == node_id(0))[0], 0, "missing:/data");
+    assert_eq!(world.kept_away_from(0), []);
+
+    let (node, attempt) = world.attempts(|_, _| true)[0];
+    let outcome = Outcome {
+        started_us: world.now_ms * 1000,
+        stopped: Some(StopCause::Cancel),
+        ..Outcome::from_ending(Ending::Signaled { signal: 15 })
+    };
+    let ends = vec![AttemptEnd { attempt: Some(attempt.into()), outcome: Some(outcome.into()) }];
+    world.apply(Kind::Report(record::Report { ends, ..world.report(node) }));
+    assert_eq!(world.kept_away_from(0).len(), 1);
+}
+
+#[test]
+fn a_registered_job_tries_each_node_again_after_its_directory_was_missing_on_all() {
+    let job = JobSpec {
+        name: "nightly".to_owned(),
+        source: Some(model::job::Source { version: 1, ..Default::default() }.into()),
+        tasks: vec![in_directory("/srv/backup")],
+        ..JobSpec::default()
+    };
+    let mut world = World::new(&[4, 2, 1]);
+    world.submit_job(job.clone());
+    assert_eq!([0, 1, 2].map(|node| world.lack(node, "missing:/srv/backup")), [1; 3]);
+    assert!(world.state.runs().is_empty());
+
+    world.set_unmet_needs(2, &[]);
+    let run = world.submit_job(job).unwrap();
+    assert_eq!([0, 1].map(|node| world.lack(node, "missing:/srv/backup")), [1; 2]);
+    assert_eq!(world.nodes_running(run), [2]);
 }
 
 #[test]
