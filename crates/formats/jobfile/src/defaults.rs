@@ -74,6 +74,9 @@ impl Defaults {
         self.merge_into(task);
 
         let has_script = task.remove(HAS_SCRIPT).is_some();
+        if has_script {
+            bypass_image_entrypoint(task);
+        }
         let Some(Value::String(shell)) = task_shell.as_ref().or(self.fields.get("shell")) else {
             return;
         };
@@ -114,6 +117,15 @@ impl Defaults {
             }
             task.insert(key.clone(), merged);
         }
+    }
+}
+
+/// The entry point of an image may be a tool, which would take a script for its arguments and never run it.
+fn bypass_image_entrypoint(task: &mut Map<String, Value>) {
+    if let Some(container) = task.get_mut("container").filter(|container| container.is_object())
+        && container["entrypoint"].is_null()
+    {
+        container["entrypoint"] = "".into();
     }
 }
 

@@ -61,6 +61,10 @@ fn write_tasks(tasks: Vec<json::Task>) -> Vec<Value> {
             task.max_parallel = task.array.take().map_or(task.max_parallel, |all| all.parallel_max);
         }
 
+        // As a `script`, the command would no longer go to the entry point of the image.
+        let uses_image_entrypoint =
+            task.container.as_ref().is_some_and(|container| container.entrypoint.is_none());
+        let verbatim = if uses_image_entrypoint { take(&mut task.command) } else { Vec::new() };
         let goes_on = script::that_goes_on(&task.command).map(str::to_owned);
         if goes_on.is_some() {
             task.command.clear();
@@ -86,6 +90,9 @@ fn write_tasks(tasks: Vec<json::Task>) -> Vec<Value> {
         });
 
         simplify(&mut fields, schema);
+        if !verbatim.is_empty() {
+            fields["command"] = verbatim.into();
+        }
         if let Some(text) = goes_on {
             fields["shell"] = script::GOES_ON.into();
             fields["script"] = text.into();

@@ -146,3 +146,16 @@ fn a_description_and_optional_artifacts_are_kept() {
     refused(&task("optional_artifacts: [../a]"), "3 tasks[0].optional_artifacts: `../a`");
     refused(&job(&format!("description: {}", "a".repeat(5_000))), "1 description: must be");
 }
+
+#[test]
+fn a_script_bypasses_only_the_entry_point_of_its_image() {
+    let entrypoint = |fields: &str| {
+        let text = format!("defaults: {{container: {{image: a}}}}\ntasks: [{{{fields}}}]");
+        read(&text).job.tasks[0].container.entrypoint.clone()
+    };
+    assert_eq!(entrypoint("script: a").as_deref(), Some(""));
+    assert_eq!(entrypoint("script: a, shell: bash").as_deref(), Some(""));
+    assert_eq!(entrypoint("script: a, container: {entrypoint: env}").as_deref(), Some("env"));
+    assert_eq!(entrypoint("command: [/bin/sh, -e, -c, a]"), None);
+    assert_eq!(entrypoint("command: [/bin/sh, -c, a]"), None);
+}
