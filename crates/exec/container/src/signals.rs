@@ -11,6 +11,13 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 /// The signals that have reached this process, which blocks all of them.
 pub struct Signals(OwnedFd);
 
+/// A signal for the task.
+pub(crate) struct Received {
+    pub(crate) signal: i32,
+    /// Whether it asks the task to stop, and is no SIGTERM that a user has named.
+    pub(crate) is_stop: bool,
+}
+
 impl Signals {
     /// Blocks all signals. After a fork, the child reads its own from the same value.
     pub fn block() -> io::Result<Signals> {
@@ -26,13 +33,20 @@ impl Signals {
 
     /// The next one that is meant for the task.
     pub fn next(&self) -> Option<i32> {
+        self.next_received().map(|received| received.signal)
+    }
+
+    /// The same, with how it was sent.
+    pub(crate) fn next_received(&self) -> Option<Received> {
         loop {
             let mut info = [0; size_of::<libc::signalfd_siginfo>()];
             rustix::io::read(&self.0, &mut info).ok()?;
-            // The number is the first field. The supervisor sends SIGCONT after SIGTERM.
-            let signal = i32::from_ne_bytes([info[0], info[1], info[2], info[3]]);
+            let (fields, _) = info.as_chunks();
+            let [signal, _errno, code] = [0, 1, 2].map(|at| i32::from_ne_bytes(fields[at]));
+            // The supervisor sends SIGCONT after SIGTERM.
             if ![libc::SIGCHLD, libc::SIGCONT, libc::SIGPIPE].contains(&signal) {
-                return Some(signal);
+                let is_stop = signal == libc::SIGTERM && code != libc::SI_QUEUE;
+                return Some(Received { signal, is_stop });
             }
         }
     }
@@ -66,6 +80,14 @@ fn set_mask(fill: unsafe extern "C" fn(*mut libc::sigset_t) -> i32) -> libc::sig
         libc::pthread_sigmask(libc::SIG_SETMASK, &set, std::ptr::null_mut());
         set
     }
+}
+
+/// Sends SIGTERM to a shim so that it is passed on as it is, and not as the stop signal of the image.
+pub fn send_literal_sigterm(shim: i32) {
+    // SAFETY: a simple system call, whose value nobody reads.
+    unsafe {
+        libc::sigqueue(shim, libc::SIGTERM, libc::sigval { sival_ptr: std::ptr::null_mut() })
+    };
 }
 
 /// Lets all signals through again, for a program that is about to be executed.

@@ -12,6 +12,7 @@ mod pull;
 mod request;
 mod rights;
 mod session;
+mod stop_signal;
 mod streams;
 mod terminal;
 mod traits;

@@ -17,11 +17,11 @@ use super::client::{Body, Engine, Error, escape};
 use super::kernel_log::KernelLog;
 use super::streams::Streams;
 use super::usage::Samples;
-use super::{libpod, parts, request, rights, terminal, traits};
+use super::{libpod, parts, request, rights, stop_signal, terminal, traits};
 use crate::dump::{self, Dumps, NotStored};
 use crate::launch::{Task, cannot};
 use crate::processes::Processes;
-use crate::signals::Signals;
+use crate::signals::{Received, Signals};
 use crate::state::{self, EndNote};
 
 /// How often the counters are read, and an engine that is unreachable is looked for.
@@ -37,6 +37,8 @@ struct Session<'a> {
     unenforced: Controllers,
     signals: Signals,
     pid: Option<Pid>,
+    /// What the container gets when its task is stopped.
+    stop_signal: i32,
     samples: Samples,
     kernel_log: Option<KernelLog>,
     /// Output may have been written while the engine was unreachable.
@@ -86,6 +88,7 @@ pub(crate) fn run(task: &Task, end: &EndNote) -> Result<Ending, NotStarted> {
         unenforced,
         signals,
         pid: None,
+        stop_signal: libc::SIGTERM,
         samples: Samples::default(),
         kernel_log,
         has_gap: false,
@@ -299,8 +302,9 @@ impl Session<'_> {
 
     /// Returns when the output has ended and the engine has answered a wait, or has gone.
     fn until_exit(&mut self, streams: Streams) -> Result<(), Error> {
-        let pid =
-            self.call("GET", "json").map(|found| found["State"]["Pid"].as_i64().unwrap_or(0))?;
+        let found = self.call("GET", "json")?;
+        let pid = found["State"]["Pid"].as_i64().unwrap_or(0);
+        self.stop_signal = stop_signal::of(&found);
         self.pid = Pid::from_raw(pid as i32);
         self.samples = Samples::new(pid, &self.id);
         if let Some(pid) = self.pid
@@ -351,11 +355,13 @@ impl Session<'_> {
             .map(|fd| PollFd::from_borrowed_fd(fd, PollFlags::IN));
         let _ = poll(&mut all, Timespec::try_from(INTERVAL).ok().as_ref());
 
-        while let Some(signal) = self.signals.next() {
+        while let Some(Received { signal, is_stop }) = self.signals.next_received() {
             if signal.unsigned_abs() == self.task.launch.checkpoint_signal {
                 self.owes_request.set(true);
             } else if signal == libc::SIGWINCH && self.task.launch.has_terminal {
                 self.resize();
+            } else if is_stop {
+                self.pass_on(self.stop_signal);
             } else {
                 self.pass_on(signal);
             }

@@ -401,8 +401,14 @@ fn perform(running: &mut RunningAttempt, action: Action) {
         Action::Thaw => running.tree.thaw(),
         Action::Warn => {
             let main = running.main_exit.is_none().then_some(running.main_pid);
+            let has_engine = running.task.container.as_ref().is_some_and(|task| task.has_engine());
             for (signal, to) in running.signals.drain(..) {
-                running.tree.signal(signal, to, main);
+                let reaches_shim = has_engine && to != model::SignalTarget::Steps;
+                if reaches_shim && signal == libc::SIGTERM {
+                    main.into_iter().for_each(container::send_literal_sigterm);
+                } else {
+                    running.tree.signal(signal, to, main);
+                }
             }
             running.tree.thaw()
         }

@@ -21,6 +21,8 @@ fn an_image_keeps_the_promises_of_a_process() {
     streams_and_codes_pass_through(&node, TOOL);
     files_and_results_come_back(&node, TOOL);
     a_stop_ends_all_of_it(&node, TOOL);
+    engine.docker(&[&["import"], &PICKY[..], &["root.tar", "picky"]].concat());
+    a_script_runs_and_gets_the_stop_signal_of_its_image(&node);
     memory_is_limited(&node, TOOL);
     let shared = |flags: &str| {
         let kibibytes =

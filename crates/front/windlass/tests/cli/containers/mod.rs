@@ -164,6 +164,24 @@ fn a_stop_ends_all_of_it(node: &Node, kind: &str) {
     until(|| (fs::read_dir(&notes).unwrap().count() == 0).then_some(()));
 }
 
+/// What makes the image `picky` of the files of `tool`.
+const PICKY: [&str; 4] =
+    ["--change", "ENTRYPOINT [\"echo\", \"got\"]", "--change", "STOPSIGNAL SIGUSR1"];
+
+fn a_script_runs_and_gets_the_stop_signal_of_its_image(node: &Node) {
+    let script = "for s in USR1 TERM; do trap \"echo $s; test $s = TERM || exit 9\" $s; done; \
+        echo ready $((6 * 7)); while :; do sleep 0.1; done";
+    let job = format!("tasks:\n- container: {{image: picky, network: none}}\n  script: '{script}'");
+    write(node, "picky.yaml", &job);
+    done(node.windlass(&["run", "-d", "--file", "picky.yaml"]));
+    until_printed(node, "ready 42");
+
+    done(node.windlass(&["signal", "last", "TERM"]));
+    until_printed(node, "TERM\n");
+    done(node.windlass(&["cancel", "last"]));
+    assert_eq!(node.windlass(&["wait", "last"]).0.status.code(), Some(9));
+}
+
 fn memory_is_limited(node: &Node, kind: &str) {
     testkit::needs::root();
     refused(sh(node, &format!("{kind} --memory-max 32M"), EAT), "out of memory (limit 32 MiB)");

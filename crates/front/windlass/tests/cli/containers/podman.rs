@@ -104,6 +104,9 @@ fn podman_runs_a_task_once_and_stops_it() {
     assert_eq!((ran.0.status.code(), ran.stdout().as_str()), (Some(3), "once\n"), "{ran}");
     files_and_results_come_back(&node, KIND);
     a_stop_ends_all_of_it(&node, KIND);
+    let import = [&["import"], &PICKY[..], &["image.tar", "picky"]].concat();
+    assert!(podman.spawn(&import).wait().unwrap().success());
+    a_script_runs_and_gets_the_stop_signal_of_its_image(&node);
 }
 
 #[test]
