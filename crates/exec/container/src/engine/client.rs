@@ -1,16 +1,22 @@
 //! Calls to an engine: one connection each, with HTTP/1.0, so that a body simply ends with its connection.
 //!
-//! Paths have no version. No version of the API is accepted by all engines in use, and what is used here is in each.
+//! Callers leave the version of the API out of their paths. It is [negotiated](super::api_version) here.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use serde_json::Value;
 
+use super::api_version::ApiVersion;
+
 /// An engine that starts hundreds of containers at once takes this long for one.
 const TIMEOUT: Duration = Duration::from_secs(300);
+const JSON: &str = "application/json";
+/// The first status that is an error, and the one for a version that the engine does not speak.
+const BAD_REQUEST: u16 = 400;
 const HEAD_BYTES_MAX: u64 = 64 << 10;
 const BODY_BYTES_MAX: u64 = 64 << 20;
 /// The longest message of an engine that is quoted. It is stored with each attempt.
@@ -21,6 +27,8 @@ const MESSAGE_CHARS_MAX: usize = 500;
 pub struct Engine {
     socket: PathBuf,
     timeout: Duration,
+    /// The version for the next call.
+    version: Arc<Mutex<ApiVersion>>,
 }
 
 /// Why a call has failed.
@@ -50,10 +58,19 @@ pub enum Error {
 /// The body of a response, as it arrives.
 pub(super) type Body = BufReader<UnixStream>;
 
+/// A response whose head has arrived.
+struct Response {
+    status: u16,
+    /// The highest version that the engine speaks.
+    engine_version: Option<ApiVersion>,
+    body: Body,
+}
+
 impl Engine {
     /// The engine at this socket.
     pub fn new(socket: impl Into<PathBuf>) -> Engine {
-        Engine { socket: socket.into(), timeout: TIMEOUT }
+        let version = Arc::new(Mutex::new(ApiVersion::PREFERRED));
+        Engine { socket: socket.into(), timeout: TIMEOUT, version }
     }
 
     /// The same engine, with calls that fail if it is silent for this long.
@@ -61,43 +78,76 @@ impl Engine {
         Engine { timeout, ..self.clone() }
     }
 
-    /// Sends a request such as `GET /info`. Each of the `headers` ends with CRLF.
+    fn version(&self) -> ApiVersion {
+        *self.version.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn set_version(&self, version: ApiVersion) {
+        *self.version.lock().unwrap_or_else(PoisonError::into_inner) = version;
+    }
+
+    /// Sends a request such as `GET /info`, in the version of the last call. Each of the `headers` ends with CRLF.
     pub(super) fn send(&self, request: &str, headers: &str, body: &Value) -> Result<Body, Error> {
+        self.send_bytes(&self.version().add_to(request), headers, JSON, &encode(body))
+    }
+
+    fn send_bytes(
+        &self,
+        request: &str,
+        headers: &str,
+        content_type: &str,
+        body: &[u8],
+    ) -> Result<Body, Error> {
         let mut stream = UnixStream::connect(&self.socket)
             .map_err(|error| Error::Unreachable { socket: self.socket.clone(), error })?;
         stream.set_read_timeout(Some(self.timeout))?;
         stream.set_write_timeout(Some(self.timeout))?;
-        let body = if body.is_null() { String::new() } else { body.to_string() };
+        let length = body.len();
         let head = format!(
-            "Host: engine\r\nContent-Type: application/json\r\nContent-Length: {}",
-            body.len()
+            "{request} HTTP/1.0\r\n{headers}Host: engine\r\nContent-Type: {content_type}\r\nContent-Length: {length}\r\n\r\n"
         );
-        stream
-            .write_all(format!("{request} HTTP/1.0\r\n{headers}{head}\r\n\r\n{body}").as_bytes())?;
+        stream.write_all(&[head.as_bytes(), body].concat())?;
         Ok(BufReader::with_capacity(64 << 10, stream))
     }
 
     /// Sends a request, and reads the response up to its body.
     pub(super) fn open(&self, request: &str, headers: &str, body: &Value) -> Result<Body, Error> {
-        let mut response = self.send(request, headers, body)?;
-        let mut head = Vec::new();
-        let mut bounded = response.by_ref().take(HEAD_BYTES_MAX);
-        while !head.ends_with(b"\r\n\r\n") && bounded.read_until(b'\n', &mut head)? > 0 {}
+        self.open_bytes(request, headers, JSON, &encode(body))
+    }
 
-        let mut headers = [httparse::EMPTY_HEADER; 64];
-        let mut parsed = httparse::Response::new(&mut headers);
-        let is_whole = parsed.parse(&head).is_ok_and(|status| status.is_complete());
-        let code = if is_whole { parsed.code } else { None };
-        match code {
-            None => Err(io::Error::other("it has closed the connection").into()),
-            Some(..400) => Ok(response),
-            Some(status) => {
-                let said = json(response).unwrap_or_default();
-                let message =
-                    said["message"].as_str().map_or_else(|| format!("status {status}"), shorten);
-                Err(Error::Refused { status, message })
+    /// The same with a body of any type.
+    pub(super) fn open_bytes(
+        &self,
+        request: &str,
+        headers: &str,
+        content_type: &str,
+        body: &[u8],
+    ) -> Result<Body, Error> {
+        let exchange = |version: ApiVersion| {
+            let connection = self.send_bytes(&version.add_to(request), headers, content_type, body)?;
+            read_head(connection)
+        };
+
+        let mut version = self.version();
+        let mut response = exchange(version)?;
+        if let Some(of_engine) = response.engine_version {
+            if response.status == BAD_REQUEST && of_engine != version {
+                // An engine refuses a version before it does anything, so the call can be repeated.
+                response = exchange(of_engine)?;
+                if response.status != BAD_REQUEST {
+                    version = of_engine;
+                }
             }
+            self.set_version(version.min(of_engine));
         }
+
+        let Response { status, body, .. } = response;
+        if status < BAD_REQUEST {
+            return Ok(body);
+        }
+        let said = json(body).unwrap_or_default();
+        let message = said["message"].as_str().map_or_else(|| format!("status {status}"), shorten);
+        Err(Error::Refused { status, message })
     }
 
     /// Makes a call whose response is JSON, or empty.
@@ -117,6 +167,27 @@ impl Engine {
     pub(crate) fn remove_container(&self, id: &str) -> Result<(), Error> {
         self.find(&format!("DELETE /containers/{}?force=1&v=1", escape(id))).map(drop)
     }
+}
+
+fn read_head(mut connection: Body) -> Result<Response, Error> {
+    let mut head = Vec::new();
+    let mut bounded = connection.by_ref().take(HEAD_BYTES_MAX);
+    while !head.ends_with(b"\r\n\r\n") && bounded.read_until(b'\n', &mut head)? > 0 {}
+
+    let mut headers = [httparse::EMPTY_HEADER; 64];
+    let mut parsed = httparse::Response::new(&mut headers);
+    let is_whole = parsed.parse(&head).is_ok_and(|status| status.is_complete());
+    let (true, Some(status)) = (is_whole, parsed.code) else {
+        return Err(io::Error::other("it has closed the connection").into());
+    };
+
+    let named = parsed.headers.iter().find(|header| header.name.eq_ignore_ascii_case("Api-Version"));
+    let engine_version = named.and_then(|header| ApiVersion::parse(header.value));
+    Ok(Response { status, engine_version, body: connection })
+}
+
+fn encode(body: &Value) -> Vec<u8> {
+    if body.is_null() { Vec::new() } else { body.to_string().into_bytes() }
 }
 
 fn json(body: Body) -> io::Result<Value> {

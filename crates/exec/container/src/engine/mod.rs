@@ -1,5 +1,6 @@
 //! Containers of an engine that speaks Docker's API on a Unix socket, as Docker and Podman do.
 
+mod api_version;
 mod checkpoint;
 mod client;
 mod enter;
