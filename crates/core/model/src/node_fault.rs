@@ -8,7 +8,7 @@ use std::fmt;
 
 use crate::gpus::GpuSet;
 use crate::named_enum;
-use crate::repairs::{REBOOT, RESTART, SHOW_INODES, SHOW_MOUNTS, SHOW_SPACE};
+use crate::repairs::{REBOOT, RESTART, SHOW_ENGINE, SHOW_INODES, SHOW_MOUNTS, SHOW_SPACE};
 use crate::unfit_for::UnfitFor;
 
 named_enum! {
@@ -42,6 +42,10 @@ named_enum! {
         DirectoryFails = "directory_fails",
         /// A working directory does not exist there.
         DirectoryMissing = "directory_missing",
+        /// Its container engine is gone, or returns errors.
+        EngineDown = "engine_down",
+        /// That engine accepts calls, and does not answer them.
+        EngineHangs = "engine_hangs",
         /// A task keeps failing on one GPU, and works on another.
         GpuFails = "gpu_fails",
         /// A process survives SIGKILL.
@@ -78,6 +82,11 @@ impl FaultKind {
             words,
             unfit_for: UnfitFor::Nothing,
             repair: Some(repair),
+        };
+        let of_engine = |words, advice| FaultTraits {
+            words,
+            unfit_for: UnfitFor::ContainerEngine,
+            repair: Some((advice, SHOW_ENGINE)),
         };
         let check_mount = (
             "repair the file server, or mount the directory again; the node then recovers by itself",
@@ -120,6 +129,14 @@ impl FaultKind {
             Self::DirectoryMissing => of_part(
                 "a directory is missing",
                 ("mount or create it there, unless it belongs to other nodes only", SHOW_MOUNTS),
+            ),
+            Self::EngineDown => of_engine(
+                "its container engine is down",
+                "start Docker or Podman; the node then recovers by itself",
+            ),
+            Self::EngineHangs => of_engine(
+                "its container engine does not respond",
+                "restart Docker or Podman; the node then recovers by itself",
             ),
             Self::GpuFails => of_part(
                 "tasks keep failing on a GPU",

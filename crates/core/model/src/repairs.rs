@@ -16,6 +16,8 @@ pub const SHOW_SPACE: &str = "df -h DATA_DIR";
 pub const SHOW_INODES: &str = "df -i DATA_DIR";
 /// Shows the mounts of a machine, without touching any.
 pub const SHOW_MOUNTS: &str = "cat /proc/mounts";
+/// Shows the services of the container engines.
+pub const SHOW_ENGINE: &str = "systemctl status docker containerd podman.socket";
 /// Shows the control nodes.
 pub const SHOW_CLUSTER: &str = "windlass cluster status";
 /// Reboots a machine.

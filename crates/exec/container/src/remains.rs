@@ -50,16 +50,19 @@ impl Remains {
     }
 
     /// Returns when the container has no process and can get none, however long that takes. An engine that is down
-    /// starts nothing, but one that hangs may still have a start to carry out.
+    /// starts nothing, but one that hangs may still have a start to carry out, unless the shim has seen the end.
     pub fn remove_container(&self) {
         let Some((engine, id)) = &self.container else { return };
         let engine = engine.with_timeout(REMOVAL_TIMEOUT);
+        let may_start = self.end.as_ref().is_none_or(|end| {
+            !matches!(end.ending, Ending::Exited { .. } | Ending::NotStarted(_))
+        });
         let mut errors = 0;
         loop {
             self.kill();
             let is_settled = match engine.remove_container(id) {
                 Ok(()) | Err(Error::Unreachable { .. }) => true,
-                Err(Error::NoAnswer(_)) => false,
+                Err(Error::NoAnswer(_)) => !may_start && engine.probe().is_some(),
                 Err(Error::Refused { .. }) => {
                     errors += 1;
                     errors > ERRORS_MAX

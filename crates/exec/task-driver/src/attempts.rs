@@ -182,6 +182,7 @@ impl Attempts {
             Some(
                 Request::Staged(_)
                 | Request::Describe(_)
+                | Request::UseEngine(_)
                 | Request::Signal(_)
                 | Request::Extensions(_)
                 | Request::Timeout(_),

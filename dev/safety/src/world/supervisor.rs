@@ -240,7 +240,12 @@ impl World {
                     proto::job::ExtensionsHeld { version: self.set_extensions(node, extensions) };
                 self.send_to_daemon(node, connection, from_supervisor::Kind::ExtensionsHeld(held));
             }
-            Some(to_supervisor::Kind::Staged(_) | to_supervisor::Kind::Describe(_)) | None => {}
+            Some(
+                to_supervisor::Kind::Staged(_)
+                | to_supervisor::Kind::Describe(_)
+                | to_supervisor::Kind::UseEngine(_),
+            )
+            | None => {}
         }
     }
 

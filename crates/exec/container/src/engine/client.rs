@@ -8,6 +8,8 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use rustix::io::Errno;
+use rustix::net::{AddressFamily, SocketAddrUnix, SocketFlags, SocketType};
 use serde_json::Value;
 
 use super::api_version::ApiVersion;
@@ -27,8 +29,20 @@ const MESSAGE_CHARS_MAX: usize = 500;
 pub struct Engine {
     socket: PathBuf,
     timeout: Duration,
+    on_hang: OnHang,
     /// The version for the next call.
     version: Arc<Mutex<ApiVersion>>,
+}
+
+/// What a call does while its engine hangs as a whole.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum OnHang {
+    /// It fails after its timeout.
+    TimeOut,
+    /// It fails as soon as a probe does. This is for calls that start nothing.
+    GiveUp,
+    /// That time does not count towards its timeout. This is for a call that the engine may still carry out.
+    Wait,
 }
 
 /// Why a call has failed.
@@ -70,12 +84,39 @@ impl Engine {
     /// The engine at this socket.
     pub fn new(socket: impl Into<PathBuf>) -> Engine {
         let version = Arc::new(Mutex::new(ApiVersion::PREFERRED));
-        Engine { socket: socket.into(), timeout: TIMEOUT, version }
+        Engine { socket: socket.into(), timeout: TIMEOUT, on_hang: OnHang::TimeOut, version }
     }
 
     /// The same engine, with calls that fail if it is silent for this long.
     pub fn with_timeout(&self, timeout: Duration) -> Engine {
         Engine { timeout, ..self.clone() }
+    }
+
+    /// The same engine, with calls that do this while it hangs.
+    pub(super) fn on_hang(&self, on_hang: OnHang) -> Engine {
+        Engine { on_hang, ..self.clone() }
+    }
+
+    /// The timeout is set first, because the backlog of an engine that hangs fills up, and then connecting blocks.
+    fn connect(&self) -> Result<UnixStream, Error> {
+        let socket = rustix::net::socket_with(
+            AddressFamily::UNIX,
+            SocketType::STREAM,
+            SocketFlags::CLOEXEC,
+            None,
+        );
+        let stream = UnixStream::from(socket.map_err(io::Error::from)?);
+        stream.set_read_timeout(Some(self.timeout))?;
+        stream.set_write_timeout(Some(self.timeout))?;
+
+        let connect = || rustix::net::connect(&stream, &SocketAddrUnix::new(&self.socket)?);
+        match rustix::io::retry_on_intr(connect) {
+            Ok(()) => Ok(stream),
+            Err(Errno::AGAIN) => Err(Error::NoAnswer(Errno::AGAIN.into())),
+            Err(error) => {
+                Err(Error::Unreachable { socket: self.socket.clone(), error: error.into() })
+            }
+        }
     }
 
     fn version(&self) -> ApiVersion {
@@ -98,10 +139,7 @@ impl Engine {
         content_type: &str,
         body: &[u8],
     ) -> Result<Body, Error> {
-        let mut stream = UnixStream::connect(&self.socket)
-            .map_err(|error| Error::Unreachable { socket: self.socket.clone(), error })?;
-        stream.set_read_timeout(Some(self.timeout))?;
-        stream.set_write_timeout(Some(self.timeout))?;
+        let mut stream = self.connect()?;
         let length = body.len();
         let head = format!(
             "{request} HTTP/1.0\r\n{headers}Host: engine\r\nContent-Type: {content_type}\r\nContent-Length: {length}\r\n\r\n"
@@ -124,7 +162,9 @@ impl Engine {
         body: &[u8],
     ) -> Result<Body, Error> {
         let exchange = |version: ApiVersion| {
-            let connection = self.send_bytes(&version.add_to(request), headers, content_type, body)?;
+            let connection =
+                self.send_bytes(&version.add_to(request), headers, content_type, body)?;
+            self.wait_for_response(&connection, self.on_hang, self.timeout)?;
             read_head(connection)
         };
 
@@ -181,7 +221,8 @@ fn read_head(mut connection: Body) -> Result<Response, Error> {
         return Err(io::Error::other("it has closed the connection").into());
     };
 
-    let named = parsed.headers.iter().find(|header| header.name.eq_ignore_ascii_case("Api-Version"));
+    let named =
+        parsed.headers.iter().find(|header| header.name.eq_ignore_ascii_case("Api-Version"));
     let engine_version = named.and_then(|header| ApiVersion::parse(header.value));
     Ok(Response { status, engine_version, body: connection })
 }

@@ -3,7 +3,9 @@
 mod api_version;
 mod checkpoint;
 mod client;
+mod create;
 mod enter;
+mod health;
 mod images;
 mod kernel_log;
 mod libpod;
@@ -23,6 +25,7 @@ use std::path::{Path, PathBuf};
 
 pub use client::{Engine, Error};
 pub(crate) use enter::enter;
+pub(crate) use health::OnHang;
 pub use images::Images;
 pub use pull::PullError;
 use rustix::fs::{Access, access};

@@ -4,7 +4,6 @@ use std::cell::Cell;
 use std::io::{self, Read};
 use std::ops::ControlFlow;
 use std::os::fd::AsFd;
-use std::path::Path;
 use std::time::{Duration, Instant};
 
 use model::{Controllers, Ending, NotStarted, Oom, Outcome, Usage};
@@ -14,15 +13,17 @@ use serde_json::{Value, json};
 
 use super::checkpoint::Checkpoint;
 use super::client::{Body, Engine, Error, escape};
+use super::create::{create, not_started};
+use super::health::OnHang;
 use super::kernel_log::KernelLog;
 use super::streams::Streams;
 use super::usage::Samples;
-use super::{libpod, parts, request, rights, stop_signal, terminal, traits};
+use super::{parts, rights, stop_signal, terminal, traits};
 use crate::dump::{self, Dumps, NotStored};
 use crate::launch::{Task, cannot};
 use crate::processes::Processes;
 use crate::signals::{Received, Signals};
-use crate::state::{self, EndNote};
+use crate::state::EndNote;
 
 /// How often the counters are read, and an engine that is unreachable is looked for.
 const INTERVAL: Duration = Duration::from_millis(200);
@@ -65,7 +66,7 @@ pub(crate) fn run(task: &Task, end: &EndNote) -> Result<Ending, NotStarted> {
 
     let engine = Engine::new(&task.launch.engine);
     let dumps = Dumps::of(task)?;
-    let (id, unenforced) = create(task, &engine)?;
+    let (id, unenforced) = create(task, &engine.on_hang(OnHang::GiveUp))?;
     let missing = unenforced.without(traits::measured(&task.traits()));
     if task.limits().is_required && !missing.is_empty() {
         return Err(NotStarted::Transient(format!(
@@ -105,79 +106,6 @@ pub(crate) fn run(task: &Task, end: &EndNote) -> Result<Ending, NotStarted> {
     Ok(outcome.ending)
 }
 
-/// Creates the container. Returns its id, and the limits that the engine does not enforce.
-fn create(task: &Task, engine: &Engine) -> Result<(String, Controllers), NotStarted> {
-    // Podman would create a missing source of a mount.
-    let mut paths = task.container.volumes.iter().filter(|volume| volume.is_path());
-    let missing = paths.find(|volume| matches!(Path::new(&volume.source).try_exists(), Ok(false)));
-    if let Some(volume) = missing {
-        return Err(NotStarted::Refused(format!(
-            "cannot mount `{}`: it does not exist",
-            volume.source
-        )));
-    }
-
-    let home = task.dir.make_home(rustix::process::geteuid().as_raw());
-    let results = home.and_then(|home| state::make_results_dir(&home.join(&task.dir.name)));
-    let results = results.map_err(cannot("make a directory for its results"))?;
-    let body = request::create(task, &results);
-    let body = body.ok_or_else(|| {
-        NotStarted::Refused(
-            "a container engine supports only items that are valid UTF-8".to_owned(),
-        )
-    })?;
-
-    let name = request::name(task);
-    let traits = task.traits();
-    let (request, body) = if libpod::is_needed(&traits.podman_version, &body) {
-        (libpod::CREATE.to_owned(), libpod::translate(&name, &body))
-    } else {
-        (format!("POST /containers/create?name={name}"), body)
-    };
-    let created = match engine.call(&request, &body) {
-        // A cluster that was restored uses the numbers of runs again.
-        Err(Error::Refused { status, message })
-            if status == 409 || message.contains("already in use") =>
-        {
-            engine.remove_container(&name).and_then(|()| engine.call(&request, &body))
-        }
-        created => created,
-    };
-    let created = created.map_err(not_started)?;
-
-    let id = created["Id"].as_str().unwrap_or_default();
-    let noted = task
-        .dir
-        .write(state::ENGINE, &task.launch.engine)
-        .and_then(|()| task.dir.write(state::ID, id));
-    noted.map_err(cannot("note its container"))?;
-
-    let enforced = Controllers::ALL.without(traits::dropped(&traits, &created));
-    Ok((id.to_owned(), task.limits().controllers().without(enforced)))
-}
-
-fn not_started(error: Error) -> NotStarted {
-    let Error::Refused { status, message } = error else {
-        return NotStarted::Transient(error.to_string());
-    };
-    let has = |words: &[&str]| words.iter().any(|word| message.to_lowercase().contains(word));
-    let is_of_program = has(&["exec: \"", "executable file"]);
-    let is_of_task = status < 500
-        || has(&["unable to find", "mount", "chdir", "device driver", "rlimit", "too low"]);
-    let why = format!("the container engine refuses: {message}");
-    if has(&["cdi devices"]) {
-        NotStarted::Refused(format!("{why}; `nvidia-ctk cdi generate` describes the GPUs to it"))
-    } else if is_of_program && has(&["not found", "no such file"]) {
-        NotStarted::NotFound(why)
-    } else if is_of_program {
-        NotStarted::NotExecutable(why)
-    } else if is_of_task && !has(&["no such image", "no space left", "no such container"]) {
-        NotStarted::Refused(why)
-    } else {
-        NotStarted::Transient(why)
-    }
-}
-
 impl Session<'_> {
     fn call(&self, method: &str, what: &str) -> Result<Value, Error> {
         self.engine.call(&format!("{method} /containers/{}/{what}", self.id), &Value::Null)
@@ -189,7 +117,8 @@ impl Session<'_> {
 
     fn attach(&self, with_stdin: bool) -> Result<Attached, Error> {
         let filter = json!({ "container": [self.id], "event": ["rename"] }).to_string();
-        let events = self.engine.open(
+        let engine = self.engine.on_hang(OnHang::GiveUp);
+        let events = engine.open(
             &format!("GET /events?filters={}", escape(&filter)),
             "",
             &Value::Null,
@@ -198,7 +127,7 @@ impl Session<'_> {
         let request =
             format!("POST /containers/{}/attach?stream=1&stdout=1&stderr=1&stdin={stdin}", self.id);
         let streams = Streams::new(
-            self.engine.open(&request, "", &Value::Null)?,
+            engine.open(&request, "", &Value::Null)?,
             self.task.launch.has_terminal,
         )?;
         if with_stdin {
@@ -215,11 +144,13 @@ impl Session<'_> {
 
     /// Runs the container from its beginning.
     fn start(&mut self) -> Result<Outcome, NotStarted> {
-        let attached = self.attach(self.task.launch.has_stdin).map_err(not_started)?;
-        match self.call("POST", "start") {
+        let attached = self.attach(self.task.launch.has_stdin);
+        let attached = attached.map_err(|error| not_started(&self.engine, error))?;
+        let request = format!("POST /containers/{}/start", self.id);
+        match self.engine.on_hang(OnHang::Wait).call(&request, &Value::Null) {
             // The program may have run.
             Err(Error::NoAnswer(_)) => Ok(Outcome::from_ending(Ending::Gone)),
-            Err(error) => Err(not_started(error)),
+            Err(error) => Err(not_started(&self.engine, error)),
             Ok(_) => {
                 self.resize();
                 Ok(self.follow(attached))

@@ -28,6 +28,25 @@ pub(super) enum State {
     Ended(Outcome),
 }
 
+impl State {
+    /// Whether it needs the container engine, and has no process yet.
+    pub(super) fn is_unstarted_with_image(&self) -> bool {
+        match self {
+            State::Staging { start, .. } => has_image(start),
+            State::Waiting { prepared, .. } => {
+                prepared.container.as_ref().is_some_and(|task| task.has_engine())
+            }
+            State::Starting(_) | State::Running(_) | State::Ending(_) | State::Ended(_) => false,
+        }
+    }
+}
+
+/// Whether the attempts of a message need the container engine.
+pub(super) fn has_image(start: &Start) -> bool {
+    let container = start.spec.as_ref().and_then(|spec| spec.container.as_ref());
+    container.is_some_and(|container| !container.image.is_empty())
+}
+
 /// How long an attempt that has ended by itself waits for the disk at least, unless it is canceled.
 /// Finished work must not time out or run again because a busy disk stalls for a moment.
 const DISK_WAIT_US: u64 = 60_000_000;

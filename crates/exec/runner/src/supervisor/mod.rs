@@ -17,6 +17,7 @@ mod daemon;
 mod directories;
 mod disk_probe;
 mod end_batch;
+mod engine_probe;
 mod error;
 mod event_loop;
 mod guard;

@@ -1,12 +1,14 @@
 //! Faults of the node itself: it reports them, gives back what it has not started, and recovers.
 
 use std::fs;
+use std::io::{BufRead, BufReader, Write};
+use std::os::unix::net::UnixListener;
 use std::path::Path;
 use std::process::Command;
 
-use model::{Ending, NotStarted, StopCause};
+use model::{Ending, FaultKind, NotStarted, StopCause};
 use proto::supervisor::from_supervisor::Kind as Event;
-use proto::supervisor::{Lease, Staged, to_supervisor::Kind as Request};
+use proto::supervisor::{Lease, Staged, UseEngine, to_supervisor::Kind as Request};
 use runner::containment::Kind;
 use testkit::Mount;
 
@@ -87,6 +89,49 @@ fn files_that_cannot_be_provided_cost_nothing_if_the_disk_is_at_fault() {
         }));
         assert_eq!(node.end(index).ending, Ending::NotStarted(expected));
     }
+}
+
+#[test]
+fn an_engine_that_is_gone_postpones_only_attempts_with_an_image() {
+    let mut node = Node::with(None, 1000);
+    let socket = node.path("engine").display().to_string();
+    let mut with_image = task(&["true"]);
+    with_image.container.image = "tool".to_owned();
+    let is_down = |node: &Node| {
+        let mut conditions = node.received.iter().filter_map(|event| match event {
+            Event::Condition(condition) => Some(condition.node_condition()),
+            _ => None,
+        });
+        conditions.next_back().is_some_and(|condition| condition.has(FaultKind::EngineDown))
+    };
+
+    // The first with an image waits for that, the second for resources, and the third comes later.
+    node.started(&task(&["sleep", "1000"]), 1);
+    node.start(&task(&["true"]), &[2]);
+    node.start(&with_image, &[3, 4]);
+    let attempt_4 = Some(attempt(4).into());
+    node.send(Request::Staged(Staged {
+        attempt: attempt_4,
+        engine: socket.clone(),
+        ..Staged::default()
+    }));
+    node.send(Request::UseEngine(UseEngine { socket: socket.clone() }));
+    let outcomes = [node.end(3), node.end(4), node.run(&with_image, 5)];
+    assert!(is_down(&node), "the fault is reported before the ends");
+    for outcome in outcomes {
+        assert!(
+            matches!(outcome.ending, Ending::NotStarted(NotStarted::Postponed(_))),
+            "{outcome:?}"
+        );
+    }
+    node.stop(1, StopCause::Cancel);
+    assert_eq!(node.end(2).ending, Ending::Exited { code: 0 });
+
+    let (mut probe, _) = UnixListener::bind(&socket).unwrap().accept().unwrap();
+    BufReader::new(&probe).lines().find(|line| line.as_ref().unwrap().is_empty());
+    probe.write_all(b"HTTP/1.0 200 OK\r\n\r\n{}").unwrap();
+    drop(probe);
+    node.receive_until("it has recovered", |node| !is_down(node));
 }
 
 #[test]

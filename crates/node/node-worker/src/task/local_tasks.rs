@@ -4,6 +4,7 @@
 //! the data directory, or both. An executor that keeps nothing here needs none of this.
 
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -11,7 +12,7 @@ use model::{Attempt, Ending, NotStarted, Outcome, SupervisorId};
 use node_base::clock::since_boot;
 use output_reader::LiveOutput;
 use proto::job::AttemptEnd;
-use proto::supervisor::{FromSupervisor, ToSupervisor, from_supervisor, to_supervisor};
+use proto::supervisor::{FromSupervisor, ToSupervisor, UseEngine, from_supervisor, to_supervisor};
 use segments::Store;
 use task_variables::gpus::Gpus;
 use tokio::sync::watch;
@@ -29,6 +30,8 @@ pub struct LocalTasks {
     pub live: Arc<LiveOutput>,
     pub forwarder: Option<output_forwarding::Forwarder>,
     pub staging: Staging,
+    /// The socket of the node's container engine.
+    pub engine: Option<PathBuf>,
     pub execs: LocalExecs,
     pub host_change: HostChangeGuard,
     /// How busy the machine is.
@@ -47,6 +50,13 @@ pub struct LocalTasks {
 impl LocalTasks {
     pub(super) fn record_contact(&self) {
         self.last_contact_ms.store(since_boot().as_millis() as u64, Ordering::Relaxed);
+    }
+
+    /// The message that tells the supervisor which engine to probe.
+    pub(super) fn name_engine(&self) -> ToSupervisor {
+        let socket = self.engine.as_ref().map(|socket| socket.display().to_string());
+        let engine = UseEngine { socket: socket.unwrap_or_default() };
+        ToSupervisor { kind: Some(to_supervisor::Kind::UseEngine(engine)) }
     }
 
     /// Passes output on to its readers. Everything else is returned for the reactor, unless it is

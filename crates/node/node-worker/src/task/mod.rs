@@ -188,7 +188,7 @@ impl<C: Connector> Task<C> {
             }
             self.step(Event::EngineEnforces(engine), &mut Vec::new());
         }
-        let mut out = Vec::new();
+        let mut out = Vec::from_iter(self.local.as_ref().map(LocalTasks::name_engine));
         self.step(Event::SupervisorUp { hello, recovered }, &mut out);
         out
     }

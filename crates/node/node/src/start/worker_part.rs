@@ -153,6 +153,7 @@ pub(super) fn start(
         live,
         execs,
         staging: Staging::open(files, images, config.criu.as_deref(), &data_dir.path, info.node),
+        engine: config.container_engine.clone(),
         host_change: HostChangeGuard::open(&data_dir.path),
         loads: task::load::watch(data_dir.path.clone()),
         health: config.health.clone().map(task::health::watch),

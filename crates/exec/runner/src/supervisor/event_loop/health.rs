@@ -1,4 +1,5 @@
-//! The faults that the supervisor finds: a data disk, cgroups or directories that do not work, and unkillable processes.
+//! The faults that the supervisor finds: a data disk, cgroups, directories or a container engine that do not work, and
+//! unkillable processes.
 //!
 //! While one keeps all work away, the supervisor gives back every attempt that it has not started. Such a
 //! fault is only ever established by a probe that contains nothing of any task, so that one user's bad path
@@ -12,6 +13,7 @@ use proto::supervisor::{Condition, from_supervisor::Kind as Event};
 use super::EventLoop;
 use crate::supervisor::directories::Directories;
 use crate::supervisor::disk_probe::DiskProbe;
+use crate::supervisor::engine_probe::EngineProbe;
 use crate::supervisor::held::State;
 use crate::supervisor::{clock, log};
 
@@ -24,6 +26,7 @@ pub(super) struct Health {
     disk: DiskProbe,
     disk_hangs: bool,
     pub(super) directories: Directories,
+    pub(super) engine: EngineProbe,
     cgroup_fault: Option<NodeFault>,
     unkillable: Option<NodeFault>,
     check_at: u64,
@@ -48,6 +51,7 @@ impl Health {
             disk,
             disk_hangs: false,
             directories: Directories::default(),
+            engine: EngineProbe::default(),
             cgroup_fault: None,
             unkillable: None,
             check_at: 0,
@@ -79,8 +83,9 @@ impl Health {
 
     /// When [`EventLoop::check_health`] has something to do.
     pub(super) fn next(&self, now: u64, has_work: bool) -> u64 {
-        let probe_at =
-            self.disk.next(now, has_work).min(self.directories.next(now).unwrap_or(u64::MAX));
+        let directories_at = self.directories.next(now).unwrap_or(u64::MAX);
+        let engine_at = self.engine.next(now, has_work);
+        let probe_at = self.disk.next(now, has_work).min(directories_at).min(engine_at);
         if self.condition.takes_work() { probe_at } else { probe_at.min(self.check_at) }
     }
 
@@ -90,7 +95,7 @@ impl Health {
         } else {
             self.disk.fault().cloned()
         };
-        [of_disk, self.cgroup_fault.clone(), self.unkillable.clone()]
+        [of_disk, self.cgroup_fault.clone(), self.engine.fault().cloned(), self.unkillable.clone()]
             .into_iter()
             .flatten()
             .chain(self.directories.faults().cloned())
@@ -103,6 +108,7 @@ impl EventLoop {
     pub(super) fn check_health(&mut self, now: u64) {
         let has_disk_answered = self.health.disk.advance(now, !self.held.is_empty());
         let have_directories_changed = self.health.directories.advance(now);
+        let has_engine_answered = self.health.engine.advance(now, !self.held.is_empty());
 
         let is_due = now >= self.health.check_at;
         if is_due {
@@ -115,8 +121,11 @@ impl EventLoop {
             }
         }
 
-        if is_due || has_disk_answered || have_directories_changed {
+        if is_due || has_disk_answered || have_directories_changed || has_engine_answered {
             self.publish_condition();
+        }
+        if has_engine_answered {
+            self.postpone_attempts_without_engine();
         }
         self.end_failed_stagings();
         if is_due && self.health.disk_hangs {
@@ -133,6 +142,26 @@ impl EventLoop {
             if matches!(self.held.get(&attempt), Some(State::Staging { .. })) {
                 self.never_started(attempt, NotStarted::Transient(why));
             }
+        }
+    }
+
+    /// Why no attempt with an image can start, if that is so.
+    ///
+    /// Such attempts are postponed and not given back as in a drain: until its upgrade is complete, a cluster would
+    /// place them here again without a pause.
+    pub(super) fn engine_obstacle(&self) -> Option<NotStarted> {
+        let fault = self.health.engine.fault()?;
+        Some(NotStarted::Postponed(format!("its node cannot start it: {fault}")))
+    }
+
+    /// Ends the attempts that wait for their image, or with it for resources, while the engine has a fault.
+    /// Those that have a shim end by themselves, since only that knows whether it has asked for a start.
+    fn postpone_attempts_without_engine(&mut self) {
+        let Some(why) = self.engine_obstacle() else { return };
+        let waiting = self.held.iter().filter(|(_, state)| state.is_unstarted_with_image());
+        let waiting: Vec<Attempt> = waiting.map(|(attempt, _)| *attempt).collect();
+        for attempt in waiting {
+            self.never_started(attempt, why.clone());
         }
     }
 

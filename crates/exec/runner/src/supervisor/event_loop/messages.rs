@@ -13,7 +13,7 @@ use segments::Written;
 
 use super::EventLoop;
 use crate::containment::boot_id;
-use crate::supervisor::held::{HELD_MAX, State};
+use crate::supervisor::held::{HELD_MAX, State, has_image};
 use crate::supervisor::log;
 use crate::supervisor::prepared_task::{PreparedTask, check_secrets};
 use crate::supervisor::secrets;
@@ -77,6 +77,10 @@ impl EventLoop {
             Some(Request::Staged(staged)) => self.staged(staged),
             Some(Request::Describe(asked)) => {
                 self.describe(asked.attempt.unwrap_or_default().into())
+            }
+            Some(Request::UseEngine(engine)) => {
+                self.health.engine.set_socket(engine.socket);
+                self.publish_condition();
             }
             Some(Request::Shutdown(_)) => self.shut_down(),
             Some(Request::Lease(lease)) => self.set_lease(lease),
@@ -240,6 +244,17 @@ impl EventLoop {
             return;
         }
 
+        let has_image = has_image(&start);
+        if has_image {
+            self.health.engine.note_attempt();
+        }
+        if has_image && let Some(why) = self.engine_obstacle() {
+            for (_, attempt, _) in items {
+                self.never_started(attempt, why.clone());
+            }
+            return;
+        }
+
         secrets::add_variables(&mut start);
         let spec = start.spec.as_ref();
         if spec.is_some_and(|spec| spec.on_lost() == OnLost::Wait) {
@@ -251,12 +266,9 @@ impl EventLoop {
             return;
         }
 
-        let has_image = |spec: &Task| {
-            spec.container.as_ref().is_some_and(|container| !container.image.is_empty())
-        };
         let is_user_missing = crate::user::is_missing(&start, &self.identity.host.user);
         let needs_staging = |spec: &Task| {
-            spec.files.is_some() || spec.checkpoint.is_some() || has_image(spec) || is_user_missing
+            spec.files.is_some() || spec.checkpoint.is_some() || has_image || is_user_missing
         };
         if spec.is_some_and(|spec| needs_staging(spec) && check_secrets(spec).is_ok()) {
             self.stage(start, items)

@@ -89,8 +89,16 @@ impl Engine {
     }
 
     pub(super) fn restart(&mut self, signal: Signal) {
+        self.stop(signal);
+        self.start_again();
+    }
+
+    pub(super) fn stop(&mut self, signal: Signal) {
         self.signal(signal);
         self.child.wait().unwrap();
+    }
+
+    pub(super) fn start_again(&mut self) {
         self.child = spawn(&self.dir, &self.flags);
         self.until_ready();
     }
@@ -124,8 +132,10 @@ fn spawn(dir: &TempDir, flags: &[String]) -> Child {
 
 impl Drop for Engine {
     fn drop(&mut self) {
-        for signal in [Signal::CONT, Signal::TERM] {
-            let _ = kill_process(Pid::from_child(&self.child), signal);
+        if matches!(self.child.try_wait(), Ok(None)) {
+            for signal in [Signal::CONT, Signal::TERM] {
+                let _ = kill_process(Pid::from_child(&self.child), signal);
+            }
         }
         let _ = self.child.wait();
         // An engine that was killed leaves its mounts.

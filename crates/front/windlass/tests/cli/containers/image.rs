@@ -168,3 +168,22 @@ fn at_the_end_of_a_lease_a_container_is_killed_without_its_engine() {
     alpha.signal(Signal::CONT);
     alpha.until(&["status", "last", "--json"], |status| status["run"]["state"] == "lost");
 }
+
+#[test]
+fn a_node_without_its_engine_says_so_and_loses_no_work() {
+    let mut engine = Engine::start(&[]);
+    let node = engine.node(Home::new(), &[]);
+    engine.stop(Signal::TERM);
+    done(sh(&node, "-d --image tool --losses-max 0", "true"));
+
+    let says = |args: &[&str], text: &str| {
+        until(|| node.windlass(args).stdout().contains(text).then_some(()));
+    };
+    says(&["why", "1", "--json"], "takes no tasks with an image: its container engine is down");
+    says(&["doctor", "--json"], "node alpha is degraded: its container engine is down");
+    done(sh(&node, "", "true"));
+
+    engine.start_again();
+    done(node.windlass(&["wait", "1"]));
+    node.until(&["node", "ls", "--json"], |listed| listed["nodes"][0]["state"] == "ready");
+}

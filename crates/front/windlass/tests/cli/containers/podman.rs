@@ -47,11 +47,16 @@ impl Podman {
         fs::write(dir.join("etc/cdi/nvidia.json"), described.to_string()).unwrap();
         std::os::unix::fs::chown(dir, is_rootless.then_some(NOBODY), None).unwrap();
         assert!(podman.spawn(&["import", "image.tar", "tool"]).wait().unwrap().success());
-        let socket = podman.socket();
-        podman.service =
-            Some(podman.spawn(&["system", "service", "--time=0", &format!("unix://{socket}")]));
-        until(|| std::os::unix::net::UnixStream::connect(&socket).ok());
+        podman.start_service();
         podman
+    }
+
+    fn start_service(&mut self) {
+        let socket = self.socket();
+        let _ = fs::remove_file(&socket);
+        self.service =
+            Some(self.spawn(&["system", "service", "--time=0", &format!("unix://{socket}")]));
+        until(|| std::os::unix::net::UnixStream::connect(&socket).ok());
     }
 
     fn socket(&self) -> String {
