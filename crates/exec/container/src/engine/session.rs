@@ -7,14 +7,14 @@ use std::os::fd::AsFd;
 use std::time::{Duration, Instant};
 
 use model::{Controllers, Ending, NotStarted, Oom, Outcome, Usage};
+use proto::supervisor::EngineTraits;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Pid, Signal};
 use serde_json::{Value, json};
 
 use super::checkpoint::Checkpoint;
-use super::client::{Body, Engine, Error, escape};
+use super::client::{Body, Engine, Error, OnHang, escape};
 use super::create::{create, not_started};
-use super::health::OnHang;
 use super::kernel_log::KernelLog;
 use super::streams::Streams;
 use super::usage::Samples;
@@ -29,6 +29,10 @@ use crate::state::EndNote;
 const INTERVAL: Duration = Duration::from_millis(200);
 /// How long the engine may take to pass a signal on, before the shim tries that itself.
 const SIGNAL_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a container that has ended during an outage of its engine waits for its exit code.
+const EXIT_CODE_WAIT_MAX: Duration = Duration::from_secs(3600);
+/// What Docker records for a container of which it finds no trace after a restart.
+const UNKNOWN_EXIT_CODE: u8 = 255;
 
 struct Session<'a> {
     task: &'a Task,
@@ -40,6 +44,8 @@ struct Session<'a> {
     pid: Option<Pid>,
     /// What the container gets when its task is stopped.
     stop_signal: i32,
+    /// Whether that has happened.
+    is_stopped: Cell<bool>,
     samples: Samples,
     kernel_log: Option<KernelLog>,
     /// Output may have been written while the engine was unreachable.
@@ -90,6 +96,7 @@ pub(crate) fn run(task: &Task, end: &EndNote) -> Result<Ending, NotStarted> {
         signals,
         pid: None,
         stop_signal: libc::SIGTERM,
+        is_stopped: Cell::new(false),
         samples: Samples::default(),
         kernel_log,
         has_gap: false,
@@ -118,18 +125,13 @@ impl Session<'_> {
     fn attach(&self, with_stdin: bool) -> Result<Attached, Error> {
         let filter = json!({ "container": [self.id], "event": ["rename"] }).to_string();
         let engine = self.engine.on_hang(OnHang::GiveUp);
-        let events = engine.open(
-            &format!("GET /events?filters={}", escape(&filter)),
-            "",
-            &Value::Null,
-        )?;
+        let events =
+            engine.open(&format!("GET /events?filters={}", escape(&filter)), "", &Value::Null)?;
         let stdin = u8::from(with_stdin);
         let request =
             format!("POST /containers/{}/attach?stream=1&stdout=1&stderr=1&stdin={stdin}", self.id);
-        let streams = Streams::new(
-            engine.open(&request, "", &Value::Null)?,
-            self.task.launch.has_terminal,
-        )?;
+        let streams =
+            Streams::new(engine.open(&request, "", &Value::Null)?, self.task.launch.has_terminal)?;
         if with_stdin {
             streams.send_stdin()?;
         }
@@ -149,7 +151,10 @@ impl Session<'_> {
         let request = format!("POST /containers/{}/start", self.id);
         match self.engine.on_hang(OnHang::Wait).call(&request, &Value::Null) {
             // The program may have run.
-            Err(Error::NoAnswer(_)) => Ok(Outcome::from_ending(Ending::Gone)),
+            Err(Error::NoAnswer(_)) => Ok(match self.attach_again() {
+                ControlFlow::Break(outcome) => outcome,
+                ControlFlow::Continue(again) => self.follow(again),
+            }),
             Err(error) => Err(not_started(&self.engine, error)),
             Ok(_) => {
                 self.resize();
@@ -208,27 +213,23 @@ impl Session<'_> {
                 }
                 continue;
             }
+            // Without a store for events, Podman closes their stream at once.
+            let has_stayed = is_open(&mut attached.events) || self.is_podman();
             if let Ok(found) = state
                 && found["State"]["Running"] == false
-                && (is_open(&mut attached.events) || self.is_podman())
+                && has_stayed
             {
                 return self.outcome(&found["State"]);
             }
-            // An engine that stops ends its containers with SIGTERM, so their exit codes say nothing of the task.
             match self.attach_again() {
-                Some(again) => {
-                    attached = again;
-                    self.has_gap = true;
-                }
-                None => return Outcome::from_ending(Ending::Gone),
+                ControlFlow::Break(outcome) => return outcome,
+                ControlFlow::Continue(again) => attached = again,
             }
         }
     }
 
-    /// Its containers do not end with it, and without a store for events it closes their stream at once.
     fn is_podman(&self) -> bool {
-        let version = self.engine.call("GET /version", &Value::Null);
-        version.is_ok_and(|version| version["Components"][0]["Name"] == "Podman Engine")
+        !self.task.traits().podman_version.is_empty()
     }
 
     /// Returns when the output has ended and the engine has answered a wait, or has gone.
@@ -292,6 +293,7 @@ impl Session<'_> {
             } else if signal == libc::SIGWINCH && self.task.launch.has_terminal {
                 self.resize();
             } else if is_stop {
+                self.is_stopped.set(true);
                 self.pass_on(self.stop_signal);
             } else {
                 self.pass_on(signal);
@@ -336,19 +338,39 @@ impl Session<'_> {
         checkpoint.create().map(|()| checkpoint)
     }
 
-    /// Waits for the engine for as long as the container runs without it.
-    fn attach_again(&self) -> Option<Attached> {
+    /// Waits for an engine that has gone: while the container runs without it, and then for its exit code.
+    fn attach_again(&mut self) -> ControlFlow<Outcome, Attached> {
+        self.has_gap = true;
+        let gone = || ControlFlow::Break(Outcome::from_ending(Ending::Gone));
+        let mut ended_at = None;
         loop {
             self.pause([None, None]);
             match self.call("GET", "json") {
                 Ok(found) if found["State"]["Running"] == true => {
                     if let Ok(attached) = self.attach(false) {
-                        return Some(attached);
+                        return ControlFlow::Continue(attached);
                     }
                 }
-                Ok(_) | Err(Error::Refused { status: 404, .. }) => return None,
-                Err(_) if self.processes().all().is_empty() => return None,
+                Ok(found) => match self.engine.traits() {
+                    Ok(traits)
+                        if has_own_exit_code(&found["State"], &self.task.traits(), &traits) =>
+                    {
+                        return ControlFlow::Break(self.outcome(&found["State"]));
+                    }
+                    Ok(_) => return gone(),
+                    Err(_) => {}
+                },
+                Err(Error::Refused { status: 404, .. }) => return gone(),
                 Err(_) => {}
+            }
+
+            if ended_at.is_none() && !self.processes().all().is_empty() {
+                continue;
+            }
+            let waited = ended_at.get_or_insert_with(Instant::now).elapsed();
+            let awaits_code = self.task.traits().keeps_containers && !self.is_stopped.get();
+            if !awaits_code || waited >= EXIT_CODE_WAIT_MAX {
+                return gone();
             }
         }
     }
@@ -382,6 +404,14 @@ impl Session<'_> {
     }
 }
 
+/// Whether the code of a container that has ended during an outage is that of its task, given the traits of the engine
+/// before and after. One that does not keep its containers ends them when it stops, or when it starts again.
+fn has_own_exit_code(state: &Value, before: &EngineTraits, after: &EngineTraits) -> bool {
+    let has_run = state["Status"] == "exited" || state["Status"] == "stopped";
+    let is_known = state["ExitCode"] != UNKNOWN_EXIT_CODE || !after.podman_version.is_empty();
+    before.keeps_containers && after.keeps_containers && has_run && is_known
+}
+
 /// Whether the engine has kept a connection open.
 fn is_open(connection: &mut Body) -> bool {
     let ended = connection
@@ -389,4 +419,23 @@ fn is_open(connection: &mut Body) -> bool {
         .set_nonblocking(true)
         .and_then(|()| io::copy(connection, &mut io::sink()));
     ended.is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_exit_code_after_an_outage_counts_only_if_it_is_the_tasks() {
+        let counts = |status: &str, code: u8, keeps: [bool; 2]| {
+            let [before, after] = keeps
+                .map(|keeps_containers| EngineTraits { keeps_containers, ..Default::default() });
+            has_own_exit_code(&json!({ "Status": status, "ExitCode": code }), &before, &after)
+        };
+        assert!(counts("exited", 0, [true, true]));
+        assert!(!counts("created", 0, [true, true]));
+        assert!(!counts("exited", 255, [true, true]));
+        assert!(!counts("exited", 0, [false, true]));
+        assert!(!counts("exited", 143, [true, false]));
+    }
 }

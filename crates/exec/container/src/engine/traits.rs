@@ -51,6 +51,7 @@ fn of_docker(info: &Value) -> EngineTraits {
         is_rootless: has(&info["SecurityOptions"], "name=rootless"),
         has_selinux: has(&info["SecurityOptions"], "name=selinux"),
         podman_version: String::new(),
+        keeps_containers: info["LiveRestoreEnabled"] == true,
     }
 }
 
@@ -71,6 +72,7 @@ fn of_podman(info: &Value, host: &Value) -> EngineTraits {
         is_rootless,
         has_selinux: has(&info["SecurityOptions"], "name=selinux"),
         podman_version: shorten(info["ServerVersion"].as_str().unwrap_or("0")),
+        keeps_containers: true,
     }
 }
 

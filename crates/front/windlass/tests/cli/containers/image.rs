@@ -151,6 +151,10 @@ fn a_container_that_outlives_its_engine_is_found_again() {
         (node.windlass(&["wait", "last"]).0.status.code(), attempts(&node).len()),
         (Some(5), 1)
     );
+
+    an_exit_without_the_engine_counts(&node, TOOL, |is_up| {
+        if is_up { engine.start_again() } else { engine.stop(Signal::TERM) }
+    });
 }
 
 #[test]

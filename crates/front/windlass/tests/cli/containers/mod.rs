@@ -182,6 +182,24 @@ fn a_script_runs_and_gets_the_stop_signal_of_its_image(node: &Node) {
     assert_eq!(node.windlass(&["wait", "last"]).0.status.code(), Some(9));
 }
 
+/// Lets a task exit with 7 while its engine is down. `set_up` stops the engine for `false`, and starts it for `true`.
+fn an_exit_without_the_engine_counts(node: &Node, kind: &str, mut set_up: impl FnMut(bool)) {
+    let mark = mark(&node.home().path());
+    let script = format!("echo ready; until test -e /here/end; do sleep 0.1; done; exit 7 # {mark}");
+    done(sh(node, &format!("-d {kind} --volume .:/here"), &script));
+    until_printed(node, "ready");
+
+    set_up(false);
+    write(node, "end", "");
+    let is_shim = |pid: &i32| {
+        fs::read_to_string(format!("/proc/{pid}/comm")).is_ok_and(|name| name == "task-shim\n")
+    };
+    until(|| processes_with(&mark).iter().all(is_shim).then_some(()));
+    set_up(true);
+    let code = node.windlass(&["wait", "last"]).0.status.code();
+    assert_eq!((code, attempts(node).len()), (Some(7), 1));
+}
+
 fn memory_is_limited(node: &Node, kind: &str) {
     testkit::needs::root();
     refused(sh(node, &format!("{kind} --memory-max 32M"), EAT), "out of memory (limit 32 MiB)");

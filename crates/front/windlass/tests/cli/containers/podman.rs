@@ -103,7 +103,7 @@ impl Drop for Podman {
 
 #[test]
 fn podman_runs_a_task_once_and_stops_it() {
-    let podman = Podman::start(false);
+    let mut podman = Podman::start(false);
     let node = Home::new().up_with(&["--container-engine", &podman.socket()]);
     let ran = sh(&node, KIND, "echo once; exit 3");
     assert_eq!((ran.0.status.code(), ran.stdout().as_str()), (Some(3), "once\n"), "{ran}");
@@ -112,6 +112,9 @@ fn podman_runs_a_task_once_and_stops_it() {
     let import = [&["import"], &PICKY[..], &["image.tar", "picky"]].concat();
     assert!(podman.spawn(&import).wait().unwrap().success());
     a_script_runs_and_gets_the_stop_signal_of_its_image(&node);
+    an_exit_without_the_engine_counts(&node, KIND, |is_up| {
+        if is_up { podman.start_service() } else { podman.kill_service() }
+    });
 }
 
 #[test]
