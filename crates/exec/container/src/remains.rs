@@ -54,9 +54,10 @@ impl Remains {
     pub fn remove_container(&self) {
         let Some((engine, id)) = &self.container else { return };
         let engine = engine.with_timeout(REMOVAL_TIMEOUT);
-        let may_start = self.end.as_ref().is_none_or(|end| {
-            !matches!(end.ending, Ending::Exited { .. } | Ending::NotStarted(_))
-        });
+        let may_start = self
+            .end
+            .as_ref()
+            .is_none_or(|end| !matches!(end.ending, Ending::Exited { .. } | Ending::NotStarted(_)));
         let mut errors = 0;
         loop {
             self.kill();
@@ -91,7 +92,15 @@ impl Remains {
 
     /// Removes its files. The notes go last, so that the next supervisor finishes what this has begun.
     pub fn remove_files(self) {
-        self.dir.scratch().inspect(|(_, scratch)| state::remove_tree(scratch));
+        if let Some((_, scratch)) = self.dir.scratch() {
+            state::remove_tree(&scratch);
+            if let Some((engine, _)) = &self.container
+                && scratch.exists()
+            {
+                // Only a task that makes directories beside its result gets here.
+                let _ = engine.remove_foreign_tree(&scratch);
+            }
+        }
         state::remove_tree(&self.dir.path());
     }
 }

@@ -19,13 +19,13 @@ mod stop_signal;
 mod streams;
 mod terminal;
 mod traits;
+mod unlock;
 mod usage;
 
 use std::path::{Path, PathBuf};
 
 pub use client::{Engine, Error};
 pub(crate) use enter::enter;
-pub(crate) use health::OnHang;
 pub use images::Images;
 pub use pull::PullError;
 use rustix::fs::{Access, access};

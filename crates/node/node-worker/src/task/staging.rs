@@ -11,7 +11,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use container::Handover;
-use container::engine::PullError;
+use container::engine::{Engine, PullError};
 use files::Error;
 use model::{Artifacts, Attempt, NodeId};
 use node_cluster::files::{Files, on_thread};
@@ -32,6 +32,8 @@ const STARTS_MAX: usize = 8;
 const ENDS_MAX: usize = 32;
 /// The pause before files are fetched again, while control nodes are unreachable.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+/// The pauses before a directory is removed again, which may need an engine that was down. The next daemon tries too.
+const REMOVAL_PAUSES_S: [u64; 6] = [10, 60, 300, 1_800, 4 * 3_600, 24 * 3_600];
 /// How often an attempt that CRIU dumps is looked at.
 const DUMP_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -126,6 +128,28 @@ impl Turn {
         }
     }
 
+    /// Removes the directory with this function, and later again if that fails.
+    async fn remove(self, remove: fn(&Directories, Attempt)) {
+        let run = |remove: fn(&Directories, Attempt)| {
+            self.clone().run(move |directories, attempt| {
+                remove(directories, attempt);
+                Ok(())
+            })
+        };
+        let is_left_behind = || self.directories.is_left_behind(self.attempt);
+
+        let _ = run(remove).await;
+        for pause_s in REMOVAL_PAUSES_S {
+            if !is_left_behind() {
+                return;
+            }
+            tokio::time::sleep(Duration::from_secs(pause_s)).await;
+            if is_left_behind() {
+                let _ = run(Directories::remove).await;
+            }
+        }
+    }
+
     /// Adds the artifacts to an outcome. If they cannot be trusted, the attempt counts as lost.
     async fn collect(self, outcome: &mut Outcome) {
         let ran = matches!(outcome.ending, Some(Ending::Exited(_) | Ending::Signaled(_)));
@@ -196,11 +220,13 @@ impl Staging {
     pub fn open(
         files: Arc<Files>,
         images: Arc<Images>,
+        engine: Option<&Path>,
         criu: Option<&Path>,
         data_dir: &Path,
         node: NodeId,
     ) -> Staging {
-        let directories = Arc::new(Directories::new(files, data_dir, node));
+        let directories =
+            Arc::new(Directories::new(files, engine.map(Engine::new), data_dir, node));
         Staging {
             attempts: directories
                 .list()
@@ -399,11 +425,7 @@ impl Staging {
             }
             let remove =
                 if is_offered { Directories::remove_unless_taken } else { Directories::remove };
-            turn.run(move |directories, attempt| {
-                remove(directories, attempt);
-                Ok(())
-            })
-            .await
+            turn.remove(remove).await;
         });
     }
 }

@@ -21,7 +21,9 @@ fn an_image_keeps_the_promises_of_a_process() {
     streams_and_codes_pass_through(&node, TOOL);
     files_and_results_come_back(&node, TOOL);
     a_stop_ends_all_of_it(&node, TOOL);
-    engine.docker(&[&["import"], &PICKY[..], &["root.tar", "picky"]].concat());
+    engine.docker(&["create", "--name=model", "--entrypoint=echo", "--stop-signal=USR1", "tool"]);
+    engine.docker(&["commit", "model", "picky"]);
+    engine.docker(&["rm", "model"]);
     a_script_runs_and_gets_the_stop_signal_of_its_image(&node);
     memory_is_limited(&node, TOOL);
     let shared = |flags: &str| {
@@ -190,4 +192,16 @@ fn a_node_without_its_engine_says_so_and_loses_no_work() {
     engine.start_again();
     done(node.windlass(&["wait", "1"]));
     node.until(&["node", "ls", "--json"], |listed| listed["nodes"][0]["state"] == "ready");
+}
+
+#[test]
+fn a_node_without_root_removes_what_root_has_written() {
+    let engine = Engine::start(&[]);
+    for (path, mode) in [(engine.dir.path(), 0o711), (&engine.socket(), 0o660)] {
+        fs::set_permissions(path, fs::Permissions::from_mode(mode)).unwrap();
+    }
+    std::os::unix::fs::chown(engine.socket(), Some(crate::node::NOBODY), None).unwrap();
+    let node = Home::new().up_as_nobody(&["--container-engine", engine.socket().to_str().unwrap()]);
+    files_of_other_users_are_removed(&node, TOOL);
+    engine.until_empty();
 }

@@ -200,6 +200,20 @@ fn an_exit_without_the_engine_counts(node: &Node, kind: &str, mut set_up: impl F
     assert_eq!((code, attempts(node).len()), (Some(7), 1));
 }
 
+/// The node must not be root.
+fn files_of_other_users_are_removed(node: &Node, kind: &str) {
+    write(node, "word", "hello\n");
+    let script = "for top in /work /run/windlass; do mkdir -p $top/a/b/c; touch $top/a/b/c/d; \
+        busybox chown -R 700 $top/a; busybox chmod -R 700 $top/a; done; busybox chown 700 /work";
+    done(sh(node, &format!("{kind} --upload word --container-user 0"), script));
+
+    let data = node.home().path().join("data");
+    for dir in ["work".to_owned(), format!("containers/users/{}", crate::node::NOBODY)] {
+        let is_of_attempt = |entry: fs::DirEntry| entry.file_name().to_string_lossy().ends_with("-0-0-1");
+        until(|| (!fs::read_dir(data.join(&dir)).unwrap().flatten().any(is_of_attempt)).then_some(()));
+    }
+}
+
 fn memory_is_limited(node: &Node, kind: &str) {
     testkit::needs::root();
     refused(sh(node, &format!("{kind} --memory-max 32M"), EAT), "out of memory (limit 32 MiB)");

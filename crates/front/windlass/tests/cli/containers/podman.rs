@@ -109,7 +109,8 @@ fn podman_runs_a_task_once_and_stops_it() {
     assert_eq!((ran.0.status.code(), ran.stdout().as_str()), (Some(3), "once\n"), "{ran}");
     files_and_results_come_back(&node, KIND);
     a_stop_ends_all_of_it(&node, KIND);
-    let import = [&["import"], &PICKY[..], &["image.tar", "picky"]].concat();
+    let changes = [r#"--change=ENTRYPOINT ["echo"]"#, "--change=STOPSIGNAL SIGUSR1"];
+    let import = [&["import"], &changes[..], &["image.tar", "picky"]].concat();
     assert!(podman.spawn(&import).wait().unwrap().success());
     a_script_runs_and_gets_the_stop_signal_of_its_image(&node);
     an_exit_without_the_engine_counts(&node, KIND, |is_up| {
@@ -171,4 +172,13 @@ fn a_rootless_podman_writes_as_the_nodes_user_and_admits_the_limits_that_it_drop
     done(node.windlass(&["cancel", "last"]));
     node.windlass(&["wait", "last"]);
     assert_eq!(processes_with(&mark), [0; 0], "it has no cgroup, and is killed without its engine");
+}
+
+#[test]
+fn a_node_without_root_has_podman_remove_what_root_has_written() {
+    let podman = Podman::start(false);
+    fs::set_permissions(podman.dir.path(), fs::Permissions::from_mode(0o711)).unwrap();
+    std::os::unix::fs::chown(podman.socket(), Some(NOBODY), None).unwrap();
+    let node = Home::new().up_as_nobody(&["--container-engine", &podman.socket()]);
+    files_of_other_users_are_removed(&node, KIND);
 }

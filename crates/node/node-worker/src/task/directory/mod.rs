@@ -7,12 +7,14 @@
 mod spares;
 mod uploads;
 
+use std::collections::BTreeSet;
 use std::fs::{self, DirBuilder, Permissions};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use container::engine::Engine;
 use files::{Entry, Error, Scan, Stamps, Tree};
 use model::{Artifacts, Attempt, Element, NodeId, RunId, TaskFiles};
 use node_cluster::files::Files;
@@ -35,6 +37,10 @@ pub(super) struct Directories {
     spares: Spares,
     own: PathBuf,
     of_others: PathBuf,
+    /// It removes what other users have written in containers.
+    engine: Option<Engine>,
+    /// The attempts whose directory could not be removed.
+    left_behind: Mutex<BTreeSet<Attempt>>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -78,7 +84,12 @@ pub(super) struct Collected {
 }
 
 impl Directories {
-    pub(super) fn new(files: Arc<Files>, data_dir: &Path, node: NodeId) -> Directories {
+    pub(super) fn new(
+        files: Arc<Files>,
+        engine: Option<Engine>,
+        data_dir: &Path,
+        node: NodeId,
+    ) -> Directories {
         let own = std::path::absolute(data_dir).unwrap_or_else(|_| data_dir.into()).join("work");
         let uploads = Uploads::new(files.clone(), own.clone());
         Directories {
@@ -87,6 +98,8 @@ impl Directories {
             spares: Spares::default(),
             own,
             of_others: Path::new(SHARED).join(format!("windlass-{node}")),
+            engine,
+            left_behind: Mutex::default(),
         }
     }
 
@@ -342,23 +355,48 @@ impl Directories {
     /// tries again.
     pub(super) fn remove(&self, attempt: Attempt) {
         self.spares.withdraw(attempt);
+        self.left_behind().remove(&attempt);
         let above = std::iter::once(&self.own).chain(self.owns_shared().then_some(&self.of_others));
         let dirs = above.map(|above| above.join(name(attempt)));
         for dir in dirs.flat_map(|dir| [checkpoint_dir(&dir), dir]) {
-            let removed = fs::remove_dir_all(&dir).or_else(|error| match error.kind() {
-                io::ErrorKind::NotFound => Ok(()),
-                io::ErrorKind::PermissionDenied => {
-                    make_writable(&dir).and_then(|()| fs::remove_dir_all(&dir))
-                }
-                _ => Err(error),
-            });
-            if let Err(error) = removed {
+            if let Err(error) = self.remove_tree(&dir) {
+                self.left_behind().insert(attempt);
                 return tracing::warn!(%error, dir = %dir.display(), "the directory of an attempt could not be removed");
             }
         }
         container::Handover::of(&self.own_checkpoint_dir(attempt)).withdraw();
         let _ = fs::remove_file(self.stamps_path(attempt));
         let _ = fs::remove_file(self.note_path(attempt));
+    }
+
+    fn remove_tree(&self, dir: &Path) -> io::Result<()> {
+        let is_denied = |removed: &io::Result<()>| {
+            removed.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::PermissionDenied)
+        };
+
+        let mut removed = fs::remove_dir_all(dir);
+        if is_denied(&removed) {
+            removed = make_writable(dir).and_then(|()| fs::remove_dir_all(dir));
+        }
+        if is_denied(&removed)
+            && !rustix::process::geteuid().is_root()
+            && let Some(engine) = &self.engine
+        {
+            removed = engine.remove_foreign_tree(dir);
+        }
+        match removed {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            removed => removed,
+        }
+    }
+
+    /// Whether the last removal of an attempt's directory has failed.
+    pub(super) fn is_left_behind(&self, attempt: Attempt) -> bool {
+        self.left_behind().contains(&attempt)
+    }
+
+    fn left_behind(&self) -> MutexGuard<'_, BTreeSet<Attempt>> {
+        self.left_behind.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -1,0 +1,115 @@
+//! Lets a node without root remove what other users have written in its containers.
+//!
+//! The engine unpacks an archive of the directories concerned over them, which gives everybody all rights there. It does
+//! that for a container that is never started, so any image will do. Running `rm` in one would need an image that has it.
+
+use std::fs;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::io;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use rustix::fs::{Access, access};
+use serde_json::{Value, json};
+
+use super::client::{Engine, Error, OnHang};
+
+/// Where the container has the parent of the tree.
+const TARGET: &str = "/windlass-parent";
+/// The most directories in one archive.
+const DIRECTORIES_MAX: usize = 20_000;
+/// The most archives. A directory that cannot be read hides those below it until the next.
+const ROUNDS_MAX: usize = 200;
+
+impl Engine {
+    /// Removes a directory of an attempt that has directories of other users. Nothing may run in it any more, and only
+    /// the node's user may be able to enter its parent.
+    pub fn remove_foreign_tree(&self, top: &Path) -> io::Result<()> {
+        let engine = self.on_hang(OnHang::GiveUp);
+        let mut hasher = DefaultHasher::new();
+        top.hash(&mut hasher);
+        // After a crash, the next try finds the container by this name.
+        let name = format!("windlass-removal-{:016x}", hasher.finish());
+
+        engine.remove_container(&name).map_err(io::Error::other)?;
+        let unlocked = engine.unlock(&name, top);
+        let _ = engine.remove_container(&name);
+        unlocked.map_err(io::Error::other)?;
+        fs::remove_dir_all(top)
+    }
+
+    fn unlock(&self, name: &str, top: &Path) -> Result<(), Error> {
+        let parent = top.parent().unwrap_or(top);
+        let mount = json!({ "Type": "bind", "Source": parent.to_string_lossy(), "Target": TARGET });
+        let container = json!({
+            "Image": self.smallest_image()?,
+            "Cmd": ["/never-started"],
+            "User": "0:0",
+            "WorkingDir": "/",
+            "HostConfig": { "NetworkMode": "none", "Mounts": [mount] },
+        });
+        self.call(&format!("POST /containers/create?name={name}"), &container)?;
+
+        let request = format!("PUT /containers/{name}/archive?path={TARGET}");
+        let mut previous = Vec::new();
+        for _ in 0..ROUNDS_MAX {
+            let locked = locked_directories(top, parent.metadata()?.dev());
+            if locked.is_empty() || locked == previous {
+                break;
+            }
+            let archive = archive(parent, &locked)?;
+            let mut response = self.open_bytes(&request, "", "application/x-tar", &archive)?;
+            io::copy(&mut response, &mut io::sink())?;
+            previous = locked;
+        }
+        Ok(())
+    }
+
+    /// Some storage drivers copy the image for each container.
+    fn smallest_image(&self) -> Result<Value, Error> {
+        let images = self.call("GET /images/json", &Value::Null)?;
+        let images = images.as_array().into_iter().flatten();
+        let smallest = images.min_by_key(|image| image["Size"].as_u64());
+        Ok(smallest.map(|image| image["Id"].clone()).unwrap_or_default())
+    }
+}
+
+/// The directories of a tree that this user cannot empty, each after its parent. Links and other devices are left alone.
+fn locked_directories(top: &Path, device: u64) -> Vec<PathBuf> {
+    let mut locked = Vec::new();
+    let mut pending = vec![top.to_owned()];
+    while locked.len() < DIRECTORIES_MAX
+        && let Some(path) = pending.pop()
+    {
+        let Ok(found) = path.symlink_metadata() else { continue };
+        if !found.is_dir() || found.dev() != device {
+            continue;
+        }
+
+        let entries = fs::read_dir(&path).into_iter().flatten().flatten();
+        let is_dir = |entry: &fs::DirEntry| entry.file_type().is_ok_and(|kind| kind.is_dir());
+        pending.extend(entries.filter(is_dir).map(|entry| entry.path()));
+
+        let is_sticky = found.mode() & libc::S_ISVTX != 0;
+        if is_sticky || access(&path, Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK).is_err()
+        {
+            locked.push(path);
+        }
+    }
+    locked
+}
+
+fn archive(parent: &Path, directories: &[PathBuf]) -> io::Result<Vec<u8>> {
+    let mut archive = tar::Builder::new(Vec::new());
+    for directory in directories {
+        let mut header = tar::Header::new_gnu();
+        header.set_entry_type(tar::EntryType::Directory);
+        header.set_mode(0o777);
+        header.set_uid(0);
+        header.set_gid(0);
+        header.set_size(0);
+        let relative = directory.strip_prefix(parent).map_err(io::Error::other)?;
+        archive.append_data(&mut header, relative, io::empty())?;
+    }
+    archive.into_inner()
+}
