@@ -22,13 +22,20 @@ impl Engine {
 
     /// With its images on a disk of 64 MiB, which is `data` in its directory.
     pub(super) fn start_on_small_disk() -> Engine {
+        Engine::start_on_disk(64, &[])
+    }
+
+    /// The same with a disk of any size.
+    pub(super) fn start_on_disk(mib: u32, flags: &[&str]) -> Engine {
         testkit::needs::root();
         let dir = tempfile::tempdir().unwrap();
         fs::create_dir(dir.path().join("data")).unwrap();
         let mut mount = Command::new("mount");
-        mount.args(["-t", "tmpfs", "-o", "size=64M", "tmpfs"]).arg(dir.path().join("data"));
+        mount
+            .args(["-t", "tmpfs", "-o", &format!("size={mib}M"), "tmpfs"])
+            .arg(dir.path().join("data"));
         assert!(mount.status().unwrap().success());
-        Engine::start_in(dir, &[])
+        Engine::start_in(dir, flags)
     }
 
     fn start_in(dir: TempDir, flags: &[&str]) -> Engine {

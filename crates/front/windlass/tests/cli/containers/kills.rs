@@ -1,5 +1,6 @@
 //! Daemon, supervisor, shims, engine and a processor's server are killed in a random order while
-//! arrays run in images, in root file systems and on the processor.
+//! arrays run in images, in root file systems and on the processor. In the long test, the engine also
+//! stays down, hangs and fills its disk, and a registry fails.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,6 +9,7 @@ use rustix::process::Signal;
 
 use super::engine::Engine;
 use super::image::kill;
+use super::outages::FlakyRegistry;
 use super::*;
 use crate::node::Home;
 use crate::processors::Script;
@@ -15,19 +17,47 @@ use crate::processors::Script;
 /// Between two kills, up to 50 containers start, and each takes seconds on a busy machine.
 const TURN_MAX: Duration = Duration::from_secs(600);
 
+#[derive(Clone, Copy)]
+enum Failure {
+    DaemonKilled,
+    SupervisorKilled,
+    ShimsKilled,
+    EngineKilled,
+    ProcessorKilled,
+    EngineDown,
+    EngineHangs,
+    EngineDiskFull,
+    RegistryDown,
+}
+
+const KILLS: [Failure; 5] = [
+    Failure::DaemonKilled,
+    Failure::SupervisorKilled,
+    Failure::ShimsKilled,
+    Failure::EngineKilled,
+    Failure::ProcessorKilled,
+];
+const OUTAGES: [Failure; 4] =
+    [Failure::EngineDown, Failure::EngineHangs, Failure::EngineDiskFull, Failure::RegistryDown];
+
 #[test]
 fn no_element_is_lost_or_runs_twice_at_once() {
-    run([12, 12, 12], 6);
+    run([12, 12, 12], 6, &KILLS);
 }
 
 #[test]
 fn for_five_thousand_elements() {
-    run([500, 2_500, 2_000], 50);
+    run([500, 2_500, 2_000], 50, &[&KILLS[..], &OUTAGES].concat());
 }
 
-/// Something is killed whenever `between` more elements have begun.
-fn run(sizes: [usize; 3], between: usize) {
-    let (mut engine, mut processor) = (Engine::start(&["--shutdown-timeout=1"]), Script::new());
+/// One of the failures happens whenever `between` more elements have begun.
+fn run(sizes: [usize; 3], between: usize, failures: &[Failure]) {
+    let mut engine = Engine::start_on_disk(512, &["--shutdown-timeout=1"]);
+    let mut processor = Script::new();
+    let mut registry = None;
+    if failures.iter().any(|failure| matches!(failure, Failure::RegistryDown)) {
+        registry = Some(FlakyRegistry::start(&engine));
+    }
     let mut node = engine.node(Home::new(), &[]);
     processor.add_to(&node);
     let (home, elements) = (node.home().path(), sizes.iter().sum());
@@ -42,6 +72,7 @@ fn run(sizes: [usize; 3], between: usize) {
     }
     let mut random = testkit::Rng::new();
     let mut first = 0;
+    let mut runs = kinds.len();
     for (turn, begun) in (between..elements).step_by(between).enumerate() {
         testkit::find_within(TURN_MAX, || {
             let started = read(&node, "notes").matches(" start").count();
@@ -55,19 +86,32 @@ fn run(sizes: [usize; 3], between: usize) {
                 Err(format!("{started} of {begun} starts: {listed:#}"))
             }
         });
-        // Each of the five has its turn in every round.
-        if turn % 5 == 0 {
-            first = random.from(0, 5) as usize;
+        // Each failure has its turn in every round.
+        if turn % failures.len() == 0 {
+            first = random.from(0, failures.len() as u64) as usize;
         }
-        match (first + turn) % 5 {
-            0 => node = engine.node(node.crash(), &[]),
-            1 => kill_all(&format!("__supervisor\0--dir\0{here}"), ""),
-            2 => kill_all(&mark, "task-shim"),
-            3 => engine.restart(Signal::KILL),
-            _ => processor.restart(),
+        match failures[(first + turn) % failures.len()] {
+            Failure::DaemonKilled => node = engine.node(node.crash(), &[]),
+            Failure::SupervisorKilled => kill_all(&format!("__supervisor\0--dir\0{here}"), ""),
+            Failure::ShimsKilled => kill_all(&mark, "task-shim"),
+            Failure::EngineKilled => engine.restart(Signal::KILL),
+            Failure::ProcessorKilled => processor.restart(),
+            Failure::EngineDown => engine.stay_down(random.ms(0, 10_000)),
+            // About half of the hangs are long enough to degrade the node.
+            Failure::EngineHangs => engine.hang(random.ms(5_000, 45_000)),
+            Failure::EngineDiskFull => engine.fill_disk(random.ms(1_000, 10_000)),
+            Failure::RegistryDown => {
+                let registry = registry.as_mut().unwrap();
+                let flags =
+                    format!("-d --image {} --pull always --losses-max 1000", registry.image());
+                registry.fail(random.ms(1_000, 10_000), || _ = done(sh(&node, &flags, "true")));
+                runs += 1;
+            }
         }
     }
-    done(node.windlass(&["wait", "1", "2", "3"]));
+    for run in 1..=runs {
+        done(node.windlass(&["wait", &run.to_string()]));
+    }
     assert_eq!(processes_with(&mark), [0; 0]);
     check(&read(&node, "notes"), elements);
     let _node = engine.node(node.crash(), &[]);

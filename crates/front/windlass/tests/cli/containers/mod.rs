@@ -4,6 +4,7 @@ pub(crate) mod engine;
 mod image;
 mod imported;
 mod kills;
+mod outages;
 mod podman;
 mod registry;
 mod rootfs;
@@ -164,10 +165,7 @@ fn a_stop_ends_all_of_it(node: &Node, kind: &str) {
     until(|| (fs::read_dir(&notes).unwrap().count() == 0).then_some(()));
 }
 
-/// What makes the image `picky` of the files of `tool`.
-const PICKY: [&str; 4] =
-    ["--change", "ENTRYPOINT [\"echo\", \"got\"]", "--change", "STOPSIGNAL SIGUSR1"];
-
+/// The image `picky` has the entry point `echo` and the stop signal SIGUSR1.
 fn a_script_runs_and_gets_the_stop_signal_of_its_image(node: &Node) {
     let script = "for s in USR1 TERM; do trap \"echo $s; test $s = TERM || exit 9\" $s; done; \
         echo ready $((6 * 7)); while :; do sleep 0.1; done";
@@ -185,7 +183,8 @@ fn a_script_runs_and_gets_the_stop_signal_of_its_image(node: &Node) {
 /// Lets a task exit with 7 while its engine is down. `set_up` stops the engine for `false`, and starts it for `true`.
 fn an_exit_without_the_engine_counts(node: &Node, kind: &str, mut set_up: impl FnMut(bool)) {
     let mark = mark(&node.home().path());
-    let script = format!("echo ready; until test -e /here/end; do sleep 0.1; done; exit 7 # {mark}");
+    let script =
+        format!("echo ready; until test -e /here/end; do sleep 0.1; done; exit 7 # {mark}");
     done(sh(node, &format!("-d {kind} --volume .:/here"), &script));
     until_printed(node, "ready");
 
@@ -204,13 +203,18 @@ fn an_exit_without_the_engine_counts(node: &Node, kind: &str, mut set_up: impl F
 fn files_of_other_users_are_removed(node: &Node, kind: &str) {
     write(node, "word", "hello\n");
     let script = "for top in /work /run/windlass; do mkdir -p $top/a/b/c; touch $top/a/b/c/d; \
-        busybox chown -R 700 $top/a; busybox chmod -R 700 $top/a; done; busybox chown 700 /work";
-    done(sh(node, &format!("{kind} --upload word --container-user 0"), script));
+        busybox chown -R 700 $top/a; busybox chmod -R 700 $top/a; done; busybox chown 700 /work && echo written";
+    // The run itself fails, because the node cannot read what has changed.
+    let ran = sh(node, &format!("{kind} --upload word --container-user 0"), script);
+    assert_eq!(ran.stdout(), "written\n", "{ran}");
 
     let data = node.home().path().join("data");
     for dir in ["work".to_owned(), format!("containers/users/{}", crate::node::NOBODY)] {
-        let is_of_attempt = |entry: fs::DirEntry| entry.file_name().to_string_lossy().ends_with("-0-0-1");
-        until(|| (!fs::read_dir(data.join(&dir)).unwrap().flatten().any(is_of_attempt)).then_some(()));
+        let is_of_attempt =
+            |entry: fs::DirEntry| entry.file_name().to_string_lossy().ends_with("-0-0-1");
+        until(|| {
+            (!fs::read_dir(data.join(&dir)).unwrap().flatten().any(is_of_attempt)).then_some(())
+        });
     }
 }
 
