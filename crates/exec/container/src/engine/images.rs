@@ -8,11 +8,21 @@ use model::NodeId;
 use serde_json::{Value, json};
 
 use super::client::{Engine, Error, escape};
+use super::reference::Reference;
 use super::request::{ATTEMPT_LABEL, NODE_LABEL};
 use crate::state::{self, StateDir};
 
 /// An image that was used within this time stays, however full the disk is.
 const UNUSED_MIN: Duration = Duration::from_secs(3600);
+
+/// Which image a name stands for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Identity {
+    /// Its id in the engine: `sha256:…`.
+    pub id: String,
+    /// Its digest in the repository of that name: `sha256:…`. `None` for an image that was built or loaded.
+    pub digest: Option<String>,
+}
 
 /// What a node has in its engine.
 #[derive(Debug)]
@@ -28,11 +38,11 @@ impl Images {
         Images { engine, state }
     }
 
-    /// The id of an image if the engine has it, which counts as a use. `is_new` makes the image this node's to remove.
-    pub fn find(&self, image: &str, is_new: bool) -> Result<Option<String>, Error> {
+    /// An image if the engine has it, which counts as a use. `is_new` makes the image this node's to remove.
+    pub fn find(&self, image: &str, is_new: bool) -> Result<Option<Identity>, Error> {
         // The name of an image has nothing that a path would take for something else.
-        let found = self.engine.find(&format!("GET /images/{image}/json"))?;
-        let Some(id) = found.as_ref().and_then(|found| found["Id"].as_str()) else {
+        let found = self.engine.find(&format!("GET /images/{image}/json"))?.unwrap_or_default();
+        let Some(id) = found["Id"].as_str() else {
             return Ok(None);
         };
         let record = self.state.path().join("images").join(escape(id));
@@ -48,7 +58,35 @@ impl Images {
                 .open(record)
                 .and_then(|mut file| std::io::Write::write_all(&mut file, id.as_bytes()));
         }
-        Ok(Some(id.to_owned()))
+        Ok(Some(Identity { id: id.to_owned(), digest: self.digest(image, &found)? }))
+    }
+
+    /// The digest of an inspected image in the repository of the name `image`.
+    fn digest(&self, image: &str, inspected: &Value) -> Result<Option<String>, Error> {
+        let asked = Reference::parse(image);
+        if asked.digest.is_some() {
+            return Ok(asked.digest);
+        }
+        // Podman names what it has built `localhost/NAME`, and lists a digest that no registry has.
+        if asked.registry == "localhost" {
+            return Ok(None);
+        }
+
+        let listed = inspected["RepoDigests"].as_array().into_iter().flatten();
+        let digests: Vec<String> = listed
+            .filter_map(|name| name.as_str().map(Reference::parse))
+            .filter(|name| name.repository == asked.repository)
+            .filter_map(|name| name.digest)
+            .collect();
+        if digests.len() < 2 {
+            return Ok(digests.into_iter().next());
+        }
+
+        // Podman lists the digest of this platform's manifest beside that of the index, which serves all platforms.
+        let own = self.engine.find(&format!("GET /v4.0.0/libpod/images/{image}/json"))?;
+        let own = own.unwrap_or_default();
+        let preferred = digests.iter().find(|digest| own["Digest"] == **digest);
+        Ok(preferred.or(digests.first()).cloned())
     }
 
     /// Removes the containers of this node that belong to no attempt; returns how many. Notes on an attempt are made

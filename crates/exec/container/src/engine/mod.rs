@@ -12,6 +12,7 @@ mod libpod;
 mod parts;
 mod progress;
 mod pull;
+mod reference;
 mod request;
 mod rights;
 mod session;
@@ -26,8 +27,9 @@ use std::path::{Path, PathBuf};
 
 pub use client::{Engine, Error};
 pub(crate) use enter::enter;
-pub use images::Images;
+pub use images::{Identity, Images};
 pub use pull::PullError;
+pub use reference::Reference;
 use rustix::fs::{Access, access};
 pub(crate) use session::run;
 pub use traits::{enforcement, measured};

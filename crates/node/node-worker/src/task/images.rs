@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::{Duration, Instant, SystemTime};
 
 use container::StateDir;
-use container::engine::{self, Engine, PullError};
+use container::engine::{self, Engine, Identity, PullError};
 use model::{Container, NodeId, Pull};
 use proto::job::{EngineEnforcement, ImagePull};
 use proto::supervisor::EngineTraits;
@@ -49,7 +49,7 @@ pub struct Images {
 pub(super) struct Provided {
     pub(super) socket: String,
     pub(super) traits: EngineTraits,
-    pub(super) image_id: String,
+    pub(super) image: Identity,
 }
 
 /// What an attempt waits for.
@@ -156,9 +156,9 @@ impl Images {
             }
         };
 
-        let image_id =
+        let image =
             id.ok_or_else(|| PullError::Transient("its pull has ended early".to_owned()))?;
-        Ok(Provided { socket: socket.to_string_lossy().into_owned(), traits, image_id })
+        Ok(Provided { socket: socket.to_string_lossy().into_owned(), traits, image })
     }
 
     fn ask_traits(&self, engine: &Engine) -> Result<EngineTraits, engine::Error> {

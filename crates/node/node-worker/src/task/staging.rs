@@ -434,10 +434,10 @@ impl Staging {
 async fn provide_image(images: Arc<Images>, wanted: Wanted, staged: &mut Staged) {
     let image = wanted.container.image.clone();
     match images.provide(wanted).await {
-        Ok(Provided { socket, traits, image_id }) => {
+        Ok(Provided { socket, traits, image }) => {
             staged.engine = socket;
             staged.traits = Some(traits);
-            staged.image_id = image_id;
+            staged.image_id = image.id;
         }
         Err(error) => {
             staged.is_transient = matches!(error, PullError::Transient(_));
