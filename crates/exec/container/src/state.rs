@@ -5,10 +5,11 @@
 //! | `attempts/NAME/` | the notes of a shim, from which its container can be found and removed |
 //! | `users/UID/NAME/` | what the container writes: results, and changes of its root file system |
 //! | `users/UID/unpacked/` | tar files and OCI images, unpacked |
-//! | `images/` | a file for each image that the node has pulled, changed at each use |
+//! | `images/` | a file for each image that the node has pulled, changed at each use; it says who may use the image |
+//! | `pulls/` | a file for each pull that has begun, and whose image may have no file yet |
 //!
 //! Only the node's user can enter `users`. A shim changes into `users/UID` before it becomes that user.
-//! Nothing is synced: no container outlives its machine.
+//! Only `images` and `pulls` are synced: no container outlives its machine.
 
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, Read};

@@ -8,10 +8,14 @@ use std::fmt;
 use model::text;
 use serde_json::Value;
 
+const SHORT_ID_LENGTH: usize = 12;
+
 /// The layers of one image.
 pub(super) struct Progress {
     layers: BTreeMap<String, Layer>,
     is_podman: bool,
+    /// Whether Docker has sent the line with which it ends a successful pull.
+    has_summary: bool,
 }
 
 /// What a pull or a layer is doing. A pull is in the first of these that one of its layers is in.
@@ -37,14 +41,25 @@ struct Layer {
 
 impl Progress {
     pub(super) fn new(is_podman: bool) -> Progress {
-        Progress { layers: BTreeMap::new(), is_podman }
+        Progress { layers: BTreeMap::new(), is_podman, has_summary: false }
+    }
+
+    /// Whether the pull has come to its end, given the id of the image that has the name now.
+    pub(super) fn has_delivered(&self, id: &str) -> bool {
+        if !self.is_podman {
+            return self.has_summary;
+        }
+        // Podman has no summary. It ends with the start of the image's id, in the form of a complete layer.
+        let id = id.strip_prefix("sha256:").unwrap_or(id);
+        let last = id.get(..SHORT_ID_LENGTH).and_then(|short| self.layers.get(short));
+        last.is_some_and(|last| last.phase == Phase::Complete)
     }
 
     /// Returns whether the event is progress. An engine also repeats itself, and reports that it tries again.
     pub(super) fn advance(&mut self, event: &Value) -> bool {
-        let (Some(id), Some(status)) = (event["id"].as_str(), event["status"].as_str()) else {
-            return false;
-        };
+        let Some(status) = event["status"].as_str() else { return false };
+        self.has_summary |= status.starts_with("Status: ");
+        let Some(id) = event["id"].as_str() else { return false };
         let number = |name: &str| event["progressDetail"][name].as_u64().unwrap_or(0);
 
         let before = self.layers.get(id).copied();

@@ -1,128 +1,120 @@
 //! Pulls one image, for as long as that makes progress.
+//!
+//! It must never take the end of the engine's stream for success: that also ends when the engine dies.
 
 use std::io::{BufRead, Read};
 use std::time::{Duration, Instant};
 
-use base64::Engine as _;
-use base64::prelude::BASE64_URL_SAFE;
 use model::text;
-use proto::supervisor::EngineTraits;
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use super::client::{Engine, Error, escape, shorten};
+use super::client::{Body, Engine, Error, escape, shorten};
+use super::image_records::Image;
+use super::logins::Login;
 use super::progress::{Phase, Progress};
+use super::pull_failure::{Failure, FailureKind};
+use super::reference::Reference;
 
 const LINE_BYTES_MAX: u64 = 1 << 20;
 const REPORT_INTERVAL: Duration = Duration::from_millis(500);
-/// How many times as long a pull may be silent while the engine has other things to do than to download it.
-const BUSY_FACTOR: u32 = 60;
-/// What registries and engines say if trying again cannot help. Engines answer most of it with status 500.
-const FINAL: [(&str, &[&str]); 2] = [
-    (
-        "there is no such image",
-        &[
-            "manifest unknown",
-            "name unknown",
-            "not found",
-            "no matching manifest",
-            "invalid reference",
-        ],
-    ),
-    (
-        "access is denied; check the name and the registry's secret",
-        &[
-            "unauthorized",
-            "denied",
-            "authentication required",
-            "no basic auth",
-            "incorrect username",
-            "invalid username",
-        ],
-    ),
-];
 
-/// Why a node does not have an image.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum PullError {
-    /// Trying again cannot help.
-    #[error("{0}")]
-    Final(String),
-    /// Another try may succeed.
-    #[error("{0}")]
-    Transient(String),
+/// For how long a pull may make no progress.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Patience {
+    /// While it waits for the registry.
+    pub registry: Duration,
+    /// While the engine unpacks it, or downloads other images first.
+    pub engine: Duration,
 }
 
-impl From<Error> for PullError {
-    fn from(error: Error) -> PullError {
-        match error {
-            Error::Refused { message, .. } => refused(&message),
-            error => PullError::Transient(error.to_string()),
+/// Requests about one image that an engine passes on to the registry.
+pub(super) struct Remote<'a> {
+    pub(super) engine: &'a Engine,
+    pub(super) is_podman: bool,
+    pub(super) name: &'a Reference,
+    pub(super) patience: Patience,
+}
+
+impl Remote<'_> {
+    /// Pulls the image, and returns it.
+    pub(super) fn pull(&self, login: &Login, report: &dyn Fn(String)) -> Result<Image, Failure> {
+        let name = self.name.in_full();
+        let request = format!("POST /images/create?fromImage={}", escape(&name));
+        let followed = self.open(&request, login).and_then(|body| self.follow(body, report));
+        let progress = followed.map_err(|failure| self.second_opinion(failure, login))?;
+
+        let inspected = self.engine.find(&format!("GET /images/{name}/json"))?.unwrap_or_default();
+        let delivered = Image::of(&inspected).filter(|image| progress.has_delivered(&image.id));
+        delivered
+            .ok_or_else(|| Failure::new(FailureKind::Outage, "the engine has cut the pull off"))
+    }
+
+    /// Asks the registry whether this login may pull the image, whose name has a digest and which the engine has.
+    pub(super) fn check_access(&self, login: &Login) -> Result<(), Failure> {
+        // Podman asks for the manifest in each pull. Docker does not for a digest that it knows.
+        if self.is_podman {
+            return self.pull(login, &|_| ()).map(drop);
         }
+        self.ask_for_manifest(login)
     }
-}
 
-fn refused(message: &str) -> PullError {
-    let lower = message.to_lowercase();
-    // Errors of the network and of the engine's own disk may have the same words.
-    let is_local = ["dial tcp", "permission denied"].iter().any(|words| lower.contains(words));
-    match FINAL.iter().find(|(_, signs)| !is_local && signs.iter().any(|sign| lower.contains(sign)))
-    {
-        Some((meaning, _)) => PullError::Final(format!("{meaning} ({message})")),
-        None => PullError::Transient(message.to_owned()),
+    /// Only Docker has this call.
+    fn ask_for_manifest(&self, login: &Login) -> Result<(), Failure> {
+        self.open(&format!("GET /distribution/{}/json", self.name.in_full()), login).map(drop)
     }
-}
 
-impl Engine {
-    /// Pulls an image. It fails if a download makes no progress for `stall`. `login` is `USER:PASSWORD`.
-    pub fn pull(
-        &self,
-        image: &str,
-        login: Option<&str>,
-        traits: &EngineTraits,
-        stall: Duration,
-        mut report: impl FnMut(String),
-    ) -> Result<(), PullError> {
-        // Without a tag, an engine pulls all of them.
-        let has_tag = image.rsplit('/').next().is_some_and(|last| last.contains(':'));
-        let tag = if has_tag { "" } else { "&tag=latest" };
-        let request = format!("POST /images/create?fromImage={}{tag}", escape(image));
-        let header =
-            login.map(|login| authorization(image, login)).transpose()?.unwrap_or_default();
+    /// With containerd's image store, Docker says a bare `not found` for any 404, also for that of a proxy. Its call for
+    /// the manifest reads the body of the response.
+    fn second_opinion(&self, failure: Failure, login: &Login) -> Failure {
+        let is_bare = failure.kind == FailureKind::NoSuchImage
+            && failure.message.ends_with(": not found)")
+            && !failure.message.contains("no matching manifest");
+        if self.is_podman || !is_bare {
+            return failure;
+        }
+        let passed = Failure::new(FailureKind::Unclear, "a request was answered with status 404");
+        self.ask_for_manifest(login).err().unwrap_or(passed)
+    }
 
-        let stalled = |after: Duration| {
-            let time = text::duration_ms(after.as_millis() as u64);
-            PullError::Transient(format!("it has made no progress for {time}"))
-        };
+    fn open(&self, request: &str, login: &Login) -> Result<Body, Failure> {
+        let header = login.header(&self.name.registry, self.is_podman);
+        let asked = Instant::now();
+        let engine = self.engine.with_timeout(self.patience.registry);
+        let opened = engine.open(request, &header, &Value::Null);
+        opened.map_err(|error| self.failed(error, asked, self.patience.registry))
+    }
+
+    /// Reads the events of a pull to their end.
+    fn follow(&self, mut body: Body, report: &dyn Fn(String)) -> Result<Progress, Failure> {
+        let mut progress = Progress::new(self.is_podman);
         let mut changed = Instant::now();
-        let mut patience = stall;
-        let failed = |error: Error, since: Instant, patience| {
-            if since.elapsed() >= patience { stalled(patience) } else { PullError::from(error) }
-        };
-        let opened = self.with_timeout(stall).open(&request, &header, &Value::Null);
-        let mut body = opened.map_err(|error| failed(error, changed, stall))?;
-
-        let mut progress = Progress::new(!traits.podman_version.is_empty());
+        let mut patience = self.patience.registry;
         let mut line = Vec::new();
         let mut reported = None::<(Instant, Phase)>;
         while changed.elapsed() < patience {
             line.clear();
             let read = (body.get_ref().set_read_timeout(Some(patience)))
                 .and_then(|()| body.by_ref().take(LINE_BYTES_MAX).read_until(b'\n', &mut line));
-            if read.map_err(|error| failed(error.into(), changed, patience))? == 0 {
-                return Ok(());
+            if read.map_err(|error| self.failed(error.into(), changed, patience))? == 0 {
+                return Ok(progress);
             }
 
             let event: Value = serde_json::from_slice(&line).unwrap_or_default();
             if let Some(message) =
                 event["error"].as_str().or(event["errorDetail"]["message"].as_str())
             {
-                return Err(refused(&shorten(message)));
+                // Podman names the cause last, after the name has come several times.
+                let whole = Failure::of_message(message, &self.name.repository);
+                return Err(Failure::new(whole.kind, shorten(&whole.message)));
             }
 
             if progress.advance(&event) {
                 let phase = progress.phase();
                 changed = Instant::now();
-                patience = if phase == Phase::Downloading { stall } else { stall * BUSY_FACTOR };
+                patience = match phase {
+                    Phase::Downloading => self.patience.registry,
+                    _ => self.patience.engine,
+                };
                 let is_report_due = reported
                     .is_none_or(|(at, last)| last != phase || at.elapsed() >= REPORT_INTERVAL);
                 if is_report_due {
@@ -133,85 +125,130 @@ impl Engine {
         }
         Err(stalled(patience))
     }
+
+    fn failed(&self, error: Error, changed: Instant, patience: Duration) -> Failure {
+        if matches!(error, Error::NoAnswer(_)) && changed.elapsed() >= patience {
+            return stalled(patience);
+        }
+        Failure::of_call(error, &self.name.repository)
+    }
 }
 
-fn authorization(image: &str, login: &str) -> Result<String, PullError> {
-    let invalid = || PullError::Final("the registry's secret is not USER:PASSWORD".to_owned());
-    let (user, password) =
-        login.trim_end_matches(['\r', '\n']).split_once(':').ok_or_else(invalid)?;
-    let is_host = |first: &&str| first.contains(['.', ':']) || *first == "localhost";
-    let registry = image.split_once('/').map(|(first, _)| first).filter(is_host);
-    let login =
-        json!({ "username": user, "password": password, "serveraddress": registry.unwrap_or("") });
-    Ok(format!("X-Registry-Auth: {}\r\n", BASE64_URL_SAFE.encode(login.to_string())))
+fn stalled(after: Duration) -> Failure {
+    let time = text::duration_ms(after.as_millis() as u64);
+    Failure::new(FailureKind::Stall, format!("it has made no progress for {time}"))
 }
 
 #[cfg(test)]
 mod tests {
-    use std::io::Write;
-    use std::os::unix::net::UnixListener;
+    use std::cell::RefCell;
+    use std::io::{BufReader, Write};
+    use std::os::unix::net::{UnixListener, UnixStream};
 
     use super::*;
 
-    /// Pulls from an engine that sends `first`, and then `again` until the connection is closed.
-    fn pull(first: &str, again: &str, stall_ms: u64) -> (Result<(), PullError>, Vec<String>) {
-        let dir = tempfile::tempdir().unwrap();
-        let listener = UnixListener::bind(dir.path().join("sock")).unwrap();
-        let mut told = Vec::new();
-        let pulled = std::thread::scope(|scope| {
-            scope.spawn(|| {
-                let (mut stream, _) = listener.accept().unwrap();
-                let _ = write!(stream, "HTTP/1.0 200 OK\r\n\r\n{first}\n");
-                while !again.is_empty() && writeln!(stream, "{again}").is_ok() {}
-                let _ = std::io::copy(&mut stream, &mut std::io::sink());
+    const LONG: Duration = Duration::from_secs(600);
+    const SHORT: Duration = Duration::from_millis(300);
+    const DOWNLOADING: &str =
+        r#"{"id":"a","status":"Downloading","progressDetail":{"current":2048,"total":9000}}"#;
+
+    /// An engine that has the image `tool` with the id `sha256:0123456789abcdef`.
+    #[derive(Default)]
+    struct Mock {
+        is_podman: bool,
+        events: &'static str,
+        /// What it repeats after `events` until the client leaves. With `None` it closes the connection.
+        then: Option<&'static str>,
+        /// Its error for a request for the manifest.
+        manifest_error: &'static str,
+    }
+
+    impl Mock {
+        fn pull(&self, registry: Duration, engine: Duration) -> (Result<(), Failure>, Vec<String>) {
+            let dir = tempfile::tempdir().unwrap();
+            let socket = dir.path().join("sock");
+            let listener = UnixListener::bind(&socket).unwrap();
+            let told = RefCell::new(Vec::new());
+            let pulled = std::thread::scope(|scope| {
+                scope.spawn(|| while self.answer(listener.accept().unwrap().0) {});
+                let remote = Remote {
+                    engine: &Engine::new(&socket),
+                    is_podman: self.is_podman,
+                    name: &Reference::parse("tool"),
+                    patience: Patience { registry, engine },
+                };
+                let pulled = remote.pull(&Login::Anonymous, &|text| told.borrow_mut().push(text));
+                UnixStream::connect(&socket).unwrap();
+                pulled
             });
-            let engine = Engine::new(dir.path().join("sock"));
-            engine.pull(
-                "tool",
-                None,
-                &EngineTraits::default(),
-                Duration::from_millis(stall_ms),
-                |text| told.push(text),
-            )
-        });
-        (pulled, told)
+            (pulled.map(drop), told.take())
+        }
+
+        /// Returns whether there was a request.
+        fn answer(&self, mut stream: UnixStream) -> bool {
+            let lines = BufReader::new(&stream).lines().map_while(Result::ok);
+            let head: String = lines.take_while(|line| !line.is_empty()).collect();
+            if head.contains("/images/create") {
+                let _ = write!(stream, "HTTP/1.0 200 OK\r\n\r\n{}\n", self.events);
+                if let Some(again) = self.then {
+                    while !again.is_empty() && writeln!(stream, "{again}").is_ok() {}
+                    let _ = std::io::copy(&mut stream, &mut std::io::sink());
+                }
+            } else if head.contains("/distribution/") {
+                let said = serde_json::json!({ "message": self.manifest_error });
+                let _ = write!(stream, "HTTP/1.0 500 Error\r\n\r\n{said}");
+            } else {
+                let _ =
+                    write!(stream, "HTTP/1.0 200 OK\r\n\r\n{{\"Id\":\"sha256:0123456789abcdef\"}}");
+            }
+            !head.is_empty()
+        }
+
+        fn failure(&self) -> Option<FailureKind> {
+            self.pull(LONG, LONG).0.err().map(|failure| failure.kind)
+        }
+    }
+
+    #[test]
+    fn a_pull_that_is_cut_off_fails_although_an_older_image_has_the_name() {
+        for (is_podman, events, is_whole) in [
+            (false, "", false),
+            (false, r#"{"id":"a","status":"Pull complete"}"#, false),
+            (false, r#"{"status":"Status: Downloaded newer im"#, false),
+            (false, r#"{"status":"Status: Downloaded newer image for tool:latest"}"#, true),
+            (false, r#"{"status":"Status: Image is up to date for tool:latest"}"#, true),
+            (true, "", false),
+            (true, r#"{"id":"ba9876543210","status":"Download complete"}"#, false),
+            (true, r#"{"id":"0123456789ab","status":"Download complete"}"#, true),
+        ] {
+            let failure = Mock { is_podman, events, ..Mock::default() }.failure();
+            assert_eq!(failure, (!is_whole).then_some(FailureKind::Outage), "{events}");
+        }
     }
 
     #[test]
     fn a_pull_without_progress_ends_whether_the_engine_is_silent_or_not() {
-        let begun =
-            r#"{"id":"a","status":"Downloading","progressDetail":{"current":2048,"total":9000}}"#;
-        for again in ["", begun, r#"{"id":"a","status":"Retrying in 5 seconds"}"#] {
-            let (pulled, told) = pull(begun, again, 300);
-            assert_eq!(
-                pulled,
-                Err(PullError::Transient("it has made no progress for 300ms".into()))
-            );
+        for again in ["", DOWNLOADING, r#"{"id":"a","status":"Retrying in 5 seconds"}"#] {
+            let mock = Mock { events: DOWNLOADING, then: Some(again), ..Mock::default() };
+            let (pulled, told) = mock.pull(SHORT, LONG);
+            assert_eq!(pulled, Err(stalled(SHORT)));
             assert!(told.iter().all(|text| text == "0 of 1 layers are complete, 2 KiB downloaded"));
         }
     }
 
     #[test]
-    fn a_pull_that_waits_for_its_engine_is_given_far_longer() {
-        // On a busy machine, the engine may not even answer in this time.
-        let answered = std::iter::repeat_with(|| pull(r#"{"id":"a","status":"Waiting"}"#, "", 25));
-        let (pulled, told) = answered.take(100).find(|(_, told)| !told.is_empty()).unwrap();
-        let time = text::duration_ms(25 * u64::from(BUSY_FACTOR));
-        assert_eq!(
-            pulled,
-            Err(PullError::Transient(format!("it has made no progress for {time}")))
-        );
+    fn a_pull_that_waits_for_its_engine_has_a_limit_of_its_own() {
+        let events = r#"{"id":"a","status":"Waiting"}"#;
+        let (pulled, told) = Mock { events, then: Some(""), ..Mock::default() }.pull(LONG, SHORT);
+        assert_eq!(pulled, Err(stalled(SHORT)));
         assert!(told[0].ends_with("; it waits for other pulls of the engine"), "{told:?}");
     }
 
     #[test]
-    fn only_errors_of_the_name_and_the_password_are_final() {
-        let is_final = |message| matches!(refused(message), PullError::Final(_));
-        assert!(is_final("manifest for a:1 not found: manifest unknown: manifest unknown"));
-        assert!(is_final(
-            "pull access denied for a, repository does not exist or may require 'docker login'"
-        ));
-        assert!(!is_final("Get \"https://a/v2/\": dial tcp: lookup a: host not found"));
-        assert!(!is_final("toomanyrequests: You have reached your pull rate limit"));
+    fn a_bare_not_found_is_a_wrong_name_only_if_the_registry_says_so() {
+        let events = r#"{"error":"failed to resolve reference \"tool\": tool: not found"}"#;
+        let failure = |manifest_error| Mock { events, manifest_error, ..Mock::default() }.failure();
+        assert_eq!(failure("manifest unknown"), Some(FailureKind::NoSuchImage));
+        assert_eq!(failure("error parsing HTTP 404 response body"), Some(FailureKind::Unclear));
     }
 }

@@ -38,6 +38,14 @@ impl Reference {
         Reference { registry: registry.to_owned(), repository, tag, digest }
     }
 
+    /// The name that means the same to all engines. Without a tag, Docker would pull all of them.
+    pub(super) fn in_full(&self) -> String {
+        match &self.digest {
+            Some(digest) => format!("{}@{digest}", self.repository),
+            None => format!("{}:{}", self.repository, self.tag.as_deref().unwrap_or("latest")),
+        }
+    }
+
     /// Whether a name is the whole id of an image, which no registry knows.
     pub fn is_id(image: &str) -> bool {
         let hex = image.strip_prefix("sha256:").unwrap_or(image);

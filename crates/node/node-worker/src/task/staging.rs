@@ -55,7 +55,7 @@ pub struct Staging {
     directories: Arc<Directories>,
     /// Each with the lock for its directory.
     attempts: BTreeMap<Attempt, Arc<Mutex<()>>>,
-    /// Those whose directory is still wanted. The work on it has a weak reference.
+    /// Those whose directory or image is still wanted. The work on it has a weak reference.
     wanted: BTreeMap<Attempt, Arc<()>>,
     /// Those of a former supervisor. They stay until their ends are committed.
     former: Vec<Attempt>,
@@ -283,6 +283,7 @@ impl Staging {
                 turn.collect(outcome).await;
             }
         }
+        self.wanted.retain(|attempt, _| held.contains(attempt));
         self.dumped.clear();
         for attempt in &held {
             if self.attempts.contains_key(attempt) && self.directories.is_dumped(*attempt) {
@@ -319,13 +320,15 @@ impl Staging {
         let criu = self.criu.clone();
         let users = self.users.clone();
         let container = stage.container.take().filter(|container| !container.image.is_empty());
-        let wanted = container.map(|container| Wanted {
+        let mut wanted = container.map(|container| Wanted {
             task: (attempt.run, attempt.task),
             container: (*container).into(),
             login: stage
                 .registry_secret
                 .take()
                 .and_then(|secret| String::from_utf8(secret.value).ok()),
+            user: None,
+            attempt: Arc::downgrade(self.wanted.entry(attempt.into()).or_default()),
         });
 
         background::Essential.spawn_in(&mut self.work, "staging", async move {
@@ -341,6 +344,10 @@ impl Staging {
                         ..staged
                     });
                 }
+            }
+
+            if let Some(wanted) = &mut wanted {
+                wanted.user = users.resolve(&stage.run_as, staged.user.clone());
             }
 
             // The directory comes first: the attempt may be canceled and forgotten during a long pull.
@@ -413,9 +420,9 @@ impl Staging {
 
     /// Removes the directory of an attempt whose end is committed, unless the next element takes it over.
     pub(super) fn forget(&mut self, attempt: Attempt) {
+        self.wanted.remove(&attempt);
         let Some(turn) = self.turn(attempt, &self.ends) else { return };
         self.attempts.remove(&attempt);
-        self.wanted.remove(&attempt);
         self.dumped.remove(&attempt);
         // An attempt that is still being staged holds its lock.
         let is_offered = turn.lock.try_lock().is_ok() && self.directories.offer(attempt);
@@ -440,7 +447,8 @@ async fn provide_image(images: Arc<Images>, wanted: Wanted, staged: &mut Staged)
             staged.image_id = image.id;
         }
         Err(error) => {
-            staged.is_transient = matches!(error, PullError::Transient(_));
+            staged.is_transient = !matches!(error, PullError::Final(_));
+            staged.is_postponed = matches!(error, PullError::Postponed(_));
             staged.fault = format!("cannot get the image `{image}`: {error}");
         }
     }

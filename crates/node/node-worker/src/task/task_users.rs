@@ -1,5 +1,6 @@
 //! Finds the users of tasks in the machine's directory, which the supervisor must not wait for.
 
+use container::engine::TaskUser;
 use proto::supervisor::{self, Start};
 use runner::user::{self, User};
 use users::{Directory, Error, Key};
@@ -42,6 +43,16 @@ impl TaskUsers {
             Key::Name(name) => format!("the user `{name}` cannot be looked up: {error}"),
             Key::Uid(_) => format!("the node's own user cannot be looked up: {error}"),
         })
+    }
+
+    /// Whom a task runs as, given what [`TaskUsers::find`] has found; `None` if the supervisor will refuse it.
+    pub(super) fn resolve(
+        &self,
+        run_as: &str,
+        found: Option<supervisor::User>,
+    ) -> Option<TaskUser> {
+        let (account, is_other) = user::resolve(run_as, &self.own, found).ok()?;
+        Some(TaskUser { account, is_other })
     }
 
     fn of(

@@ -238,7 +238,7 @@ impl Context<'_> {
         Some(Reason::new(
             ReasonCode::PullsImage,
             format!("node {name} is pulling its image `{image}`: {progress}"),
-            "the pull ends; it is tried again if it makes no progress for a minute",
+            "the pull ends; it is tried again if it fails or stalls",
         ))
     }
 

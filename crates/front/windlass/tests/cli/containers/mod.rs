@@ -4,8 +4,10 @@ pub(crate) mod engine;
 mod image;
 mod imported;
 mod kills;
+mod mock_registry;
 mod outages;
 mod podman;
+mod pulls;
 mod registry;
 mod rootfs;
 

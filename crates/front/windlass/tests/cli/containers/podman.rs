@@ -23,7 +23,7 @@ runtime = "runc"
 const KIND: &str = "--image tool --network none";
 
 /// A Podman of the test's own that has the image `tool`.
-struct Podman {
+pub(super) struct Podman {
     dir: TempDir,
     is_rootless: bool,
     service: Option<Child>,
@@ -31,9 +31,14 @@ struct Podman {
 
 impl Podman {
     fn start(is_rootless: bool) -> Podman {
+        Podman::start_in(tempfile::tempdir().unwrap(), is_rootless)
+    }
+
+    /// `dir` may have its storage in `root`, its `registries.conf` in `registries`, and is then its home.
+    pub(super) fn start_in(dir: TempDir, is_rootless: bool) -> Podman {
         testkit::needs::root();
         testkit::needs::programs(&["podman", "catatonit", "newuidmap"]);
-        let mut podman = Podman { dir: tempfile::tempdir().unwrap(), is_rootless, service: None };
+        let mut podman = Podman { dir, is_rootless, service: None };
         let dir = podman.dir.path();
         make_root(&dir.join("image"));
         fs::write(dir.join("settings"), SETTINGS).unwrap();
@@ -59,7 +64,7 @@ impl Podman {
         until(|| std::os::unix::net::UnixStream::connect(&socket).ok());
     }
 
-    fn socket(&self) -> String {
+    pub(super) fn socket(&self) -> String {
         self.dir.path().join("sock").display().to_string()
     }
 
@@ -78,6 +83,10 @@ impl Podman {
         }
         command.arg("--storage-driver=vfs").args(args).current_dir(dir).process_group(0);
         command.env("CONTAINERS_CONF", dir.join("settings"));
+        if dir.join("registries").exists() {
+            command.env("CONTAINERS_REGISTRIES_CONF", dir.join("registries"));
+            command.env("HOME", dir);
+        }
         command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap()
     }
 
