@@ -43,7 +43,7 @@ pub enum NotStarted {
     NoDirectory(String),
     /// The node temporarily lacked resources, such as processes, memory or file descriptors.
     Transient(String),
-    /// The directory of users does not answer. Unlike a shortage, that never uses up the element's attempts.
+    /// The directory of users or a registry does not answer. Unlike a shortage, that uses up no attempts.
     Postponed(String),
     /// The start has hung, or needs a directory that hangs or is stale on the node. The command has not run and never
     /// will. That uses up no attempts either, and counts against the node. History keeps it as `Transient`.
