@@ -123,6 +123,7 @@ fn generator() -> tonic_prost_build::Builder {
         .boxed(".windlass.job.v1.Task.limits")
         .boxed(".windlass.job.v1.Task.files")
         .boxed(".windlass.job.v1.Task.container")
+        .boxed(".windlass.job.v1.Container.pinned")
         .boxed(".windlass.job.v1.Task.checkpoint")
         .boxed(".windlass.job.v1.Results.checkpoint")
         .boxed(".windlass.supervisor.v1.Stage.checkpoint")

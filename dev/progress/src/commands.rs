@@ -46,6 +46,8 @@ commands! {
         SetSecret RemoveSecret;
     "it only decides what history deletes; the properties of the state machine draw it":
         KeepRun;
+    "no decision reads the image of a run; the properties of the state machine draw it":
+        PinImage;
     "it only changes what people are told":
         AuditEntry SetReceiver SetMailServer TestAlert NoteTrouble EndWebhook FailWebhook;
 }

@@ -179,21 +179,26 @@ class Run:
         *,
         failed: bool = False,
         files: Sequence[StrPath] = (),
+        image: str | None = None,
         timeout: float | None = None,
     ) -> "Run":
         """Repeats the run, a part of it, or with `failed` what has not succeeded, as a new run.
 
         It uses the files of the old run, except for those in `files`, which are uploaded again.
+        Likewise it uses the images of the old run, except that `image` is resolved anew.
         `timeout` gives the repeated tasks another timeout, in seconds.
         """
         body: dict[str, object] = {"select": self._part(select), "failed": failed, "actor": self._actor}
         if files:
             body["files"] = uploaded(self._transport, files)
+        if image is not None:
+            body["image"] = image
         if timeout is not None:
             body["timeout_ms"] = math.ceil(float(timeout) * 1000)
         answer = self._transport.post(f"{self._path}/rerun", body, {"idempotency-key": str(uuid.uuid4())})
         for warning in answer.get("warnings", []):
-            warnings.warn(warning.replace("`--upload PATH`", "`files=[PATH]`"), stacklevel=2)
+            text = warning.replace("`--upload PATH`", "`files=[PATH]`").replace("`--image ", "`image=")
+            warnings.warn(text, stacklevel=2)
         return Run(self._transport, answer["run"], self._actor)
 
     def keep(self, *, undo: bool = False, reason: str | None = None) -> None:

@@ -196,5 +196,7 @@ levels! {
         UPDATED_RUNS,
         /// A GPU on which the last attempt has failed is given out last.
         FAILED_GPUS_LAST,
+        /// A run remembers which image each name stands for, and all its attempts use that one.
+        PINNED_IMAGES,
     }
 }

@@ -77,9 +77,9 @@ pub use job::narrowing::{Details, Narrowing, Observer, Sight};
 pub use job::{
     ArraySpec, By, Capabilities, Checkpoint, Constraint, Container, EachNode, Gang, Indices,
     IoLimit, Items, ItemsKind, JobSpec, Keep, Limits, MaxFailed, NodeSelection, OnLost, OnOom,
-    Placement, Policy, ProcessOptions, Pull, RawWord, Requirements, Retention, Retries, Rootfs,
-    Runner, Secret, SecretRef, SignalTarget, Source, Sweep, TaskFiles, TaskSpec, Ulimit,
-    UlimitResource, Upload, Volume, Warn, WhenFull,
+    PinnedImage, Placement, Policy, ProcessOptions, Pull, RawWord, Requirements, Retention,
+    Retries, Rootfs, Runner, Secret, SecretRef, SignalTarget, Source, Sweep, TaskFiles, TaskSpec,
+    Ulimit, UlimitResource, Upload, Volume, Warn, WhenFull,
 };
 pub use lease::{
     LEASE_MARGIN_MS, LEASE_MS_DEFAULT, LEASE_MS_MAX, LEASE_MS_MIN, MASS_SILENCE_WAIT_MS,

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use model::job::slurm::ElementNumbers;
-use model::{JobSpec, RunId, level};
+use model::{JobSpec, Pull, RunId, level};
 
 use crate::context::Context;
 use crate::event::Event;
@@ -26,13 +26,20 @@ pub(crate) fn insert(
     mut run: Run,
     encoded: &[u8],
 ) -> RunId {
-    let mut is_limited = state.sharing.limit_time(&mut run.spec, context.level);
+    let mut is_changed = state.sharing.limit_time(&mut run.spec, context.level);
     if let Some(bound) = state.sharing.with_bound_memory(&run.spec) {
         run.spec = Arc::new(bound);
-        is_limited = true;
+        is_changed = true;
     }
-    let limited = is_limited.then(|| proto::encode_job(&run.spec));
-    let encoded = limited.as_deref().unwrap_or(encoded);
+    if context.level >= level::PINNED_IMAGES {
+        // Any of these tasks may resolve the name for the others, so none may settle for an old image.
+        for position in run.spec.tasks_sharing_a_pull() {
+            Arc::make_mut(&mut run.spec).tasks[position].container.pull = Pull::Always;
+            is_changed = true;
+        }
+    }
+    let changed = is_changed.then(|| proto::encode_job(&run.spec));
+    let encoded = changed.as_deref().unwrap_or(encoded);
     let id = RunId(state.last_run.0 + 1);
     state.last_run = ElementNumbers::of(id, &run.spec).map_or(id, |numbers| RunId(numbers.last()));
     if run.graph.is_none() {

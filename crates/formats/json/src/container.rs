@@ -50,10 +50,32 @@ pub struct Container {
 pub enum Pull {
     /// If the node lacks it.
     Missing,
-    /// Once on each node for each run.
+    /// When a run resolves its name.
     Always,
     /// Never: the node must have it.
     Never,
+}
+
+/// The image that all attempts of a run use for a name.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub struct PinnedImage {
+    /// The name, as tasks have it.
+    #[schema(example = "busybox:1.36")]
+    pub name: String,
+    /// Its digest in the registry: `sha256:…`; `null` for an image that was built or loaded.
+    pub digest: Option<String>,
+    /// Its id in the engine of the node that resolved the name: `sha256:…`.
+    pub id: String,
+}
+
+impl From<&model::PinnedImage> for PinnedImage {
+    fn from(pinned: &model::PinnedImage) -> PinnedImage {
+        PinnedImage {
+            name: pinned.name.clone(),
+            digest: text(&pinned.digest),
+            id: pinned.id.clone(),
+        }
+    }
 }
 
 impl From<&model::Container> for Container {

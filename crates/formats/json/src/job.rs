@@ -167,6 +167,7 @@ impl Job {
         let on = on.with_job_names(|name| JobId::read_in(&self.namespace, name));
         let mut spec = JobSpec {
             narrowing: Default::default(),
+            images: Vec::new(),
             namespace: self.namespace,
             owner: self.owner.unwrap_or_default(),
             run_as: self.run_as.unwrap_or_default(),

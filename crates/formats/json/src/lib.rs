@@ -78,7 +78,7 @@ pub use answer::{Purged, ServerVersion, Version, Versions};
 pub use audit::{Audit, AuditPage};
 pub use checkpoint::{Checkpoint, Move};
 pub use cluster::ClusterSnapshot;
-pub use container::{Container, Pull};
+pub use container::{Container, PinnedImage, Pull};
 pub use dependencies::{After, Approval, NamedApproval, NotBefore, Rule};
 pub use element::{Attempt, Element, ElementList, Outcome};
 pub use etcd::EtcdEndpoint;

@@ -34,6 +34,9 @@ pub struct RunDetail {
     pub run: Run,
     /// The job that was submitted.
     pub job: Job,
+    /// What the names of its images stand for in this run. Left out until a node has resolved one.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub images: Vec<crate::PinnedImage>,
     /// Who canceled the whole run; `null` if nobody did.
     pub canceled: Option<Because>,
     /// The run of which this one repeats a part, and whose results it keeps for all other elements;
@@ -121,6 +124,9 @@ pub struct Rerun {
     pub job: Option<crate::job::Job>,
     /// These replace the files with the same `path`.
     pub files: Vec<crate::files::Upload>,
+    /// Is resolved anew, and replaces the images of the same repository, or else the run's only image. Otherwise
+    /// a rerun uses the images of the old run, except with `latest` or `job`.
+    pub image: Option<String>,
     /// The tasks that are repeated reserve this much memory, and a lower limit is raised to it, in bytes.
     pub memory_bytes: Option<u64>,
     /// The timeout of the tasks that are repeated, in milliseconds; 0 for none, or for the default of the owner's quota.
@@ -147,6 +153,7 @@ impl Rerun {
             idempotency_key: String::new(),
             actor: self.actor.unwrap_or_default(),
             states: self.states,
+            image: self.image.unwrap_or_default(),
             latest: self.latest,
             params: self.params.into_iter().map(param).collect(),
             job: job.as_ref().map(proto::encode_job),

@@ -172,6 +172,9 @@ pub struct RunStatus {
     pub run: Option<Run>,
     /// The job that was submitted.
     pub job: Option<Job>,
+    /// What the names of its images stand for in this run. Left out until a node has resolved one.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub images: Vec<crate::PinnedImage>,
     /// The selected elements, up to the requested limit.
     pub elements: Vec<Element>,
     /// The total number of selected elements.
@@ -210,6 +213,7 @@ impl From<&api::GetRunResponse> for RunStatus {
         RunStatus {
             run: answer.run.as_ref().map(Run::from),
             job: spec.as_ref().map(Job::from),
+            images: spec.iter().flat_map(|spec| &spec.images).map(Into::into).collect(),
             elements: answer.elements.iter().map(Element::from).collect(),
             elements_total: answer.elements_total,
             canceled: answer.canceled.as_ref().map(Because::from),

@@ -184,6 +184,12 @@ fn warnings(view: &View, plan: &Plan, has_old_files: bool) -> Vec<String> {
         )),
         _ => {}
     }
+    if let Some(name) = kept_image(plan) {
+        all.push(format!(
+            "this uses the image that `{name}` stood for in run {}; `--image {name}` resolves the name again",
+            plan.rerun.of
+        ));
+    }
     if let [first, others @ ..] = &plan.changed_but_kept[..] {
         let who = match others.len() {
             0 => format!("`{first}`"),
@@ -194,6 +200,14 @@ fn warnings(view: &View, plan: &Plan, has_old_files: bool) -> Vec<String> {
         ));
     }
     all
+}
+
+/// The first name of a repeated task's image that may stand for another image by now.
+fn kept_image(plan: &Plan) -> Option<&str> {
+    let tasks = plan.spec.tasks.iter().zip(&plan.rerun.tasks);
+    let repeated = tasks.filter(|(_, rerun)| !rerun.ordinals.is_empty());
+    let mut names = repeated.map(|(task, _)| task.container.image.as_str());
+    names.find(|name| !name.contains('@') && plan.spec.pinned_image(name).is_some())
 }
 
 /// The refusal of a rerun if no element of `id` has ended in one of `states`.

@@ -158,6 +158,8 @@ impl Jobs<'_> {
             run_as: String::new(),
             // Exempt: the API checks it before it commits anything.
             narrowing: Rare::default(),
+            // Exempt: no decision reads them.
+            images: Vec::new(),
             // A batch script sets it when it submits the job.
             actor: String::new(),
             // Exempt: these are for people and for the history.

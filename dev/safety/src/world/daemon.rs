@@ -121,6 +121,7 @@ impl World {
                 self.at(at_us, Event::Node(NodeEvent::Timer { node, life, number }));
             }
             Effect::NotAdmitted(reason) => self.not_admitted(node, reason),
+            Effect::UseImage { .. } => unreachable!("no simulated task has an image"),
             Effect::LeaveSession => {
                 let Some(session) = daemon.session.take() else { return };
                 note!(self, "node {node}: leaves session {session}");

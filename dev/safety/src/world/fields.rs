@@ -45,6 +45,8 @@ pub(super) fn job(tasks: Vec<TaskSpec>) -> JobSpec {
         // Not drawn: the API and the delivery of alerts are not modelled.
         narrowing: Rare::default(),
         alerts: Vec::new(),
+        // Not drawn: no engine is modelled. Tests of the reactors lose the messages that set these.
+        images: Vec::new(),
     }
 }
 

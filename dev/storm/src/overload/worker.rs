@@ -105,6 +105,7 @@ async fn run(number: u64, hosts: u64, leases: &RefCell<Leases>, shared: &Shared)
                 }
                 Effect::LeaveSession => session.leave(),
                 Effect::NotAdmitted(reason) => anyhow::bail!("it is not admitted: {reason:?}"),
+                Effect::UseImage { .. } => anyhow::bail!("no task has an image"),
             }
         }
     }

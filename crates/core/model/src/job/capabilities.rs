@@ -123,6 +123,7 @@ impl Capabilities {
             source: _,
             alerts: _,
             narrowing: _,
+            images: _,
             graph: _,
         } = job;
         Self::needed_by_task(task)

@@ -37,7 +37,7 @@ pub enum Pull {
     /// If the node lacks it.
     #[default]
     Missing,
-    /// Once on each node for each run.
+    /// When a run resolves its name.
     Always,
     /// Never: the node must have it.
     Never,

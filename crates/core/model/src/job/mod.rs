@@ -27,6 +27,7 @@ mod locks;
 mod namespace;
 pub mod narrowing;
 pub mod output;
+mod pinned_image;
 mod placement;
 mod process;
 mod requirements;
@@ -64,6 +65,7 @@ use graph::{JobGraph, TaskGraph};
 pub use indices::{IndexList, Indices};
 pub use items::{Items, ItemsKind};
 pub use locks::parse_lock;
+pub use pinned_image::PinnedImage;
 pub use placement::{By, Placement, Policy, WhenFull};
 pub use process::{ProcessOptions, RawWord, Ulimit, UlimitResource, parse_umask};
 pub use requirements::{Constraint, NodeSelection, Requirements};
@@ -112,6 +114,8 @@ pub struct JobSpec {
     pub alerts: Vec<alerts::Alert>,
     /// How its submitter was narrowed.
     pub narrowing: Rare<crate::Narrowing>,
+    /// What the names of its images stand for in its run, as far as nodes have resolved them.
+    pub images: Vec<PinnedImage>,
 }
 
 /// A task of a job.

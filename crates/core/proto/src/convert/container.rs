@@ -1,6 +1,6 @@
 //! Conversions of the container of a task.
 
-use model::{Container, Pull, Volume};
+use model::{Container, PinnedImage, Pull, Volume};
 
 use crate::job;
 
@@ -23,6 +23,7 @@ impl From<&Container> for job::Container {
             network: container.network,
             no_init: container.no_init,
             entrypoint: container.entrypoint,
+            pinned: None,
         }
     }
 }
@@ -46,5 +47,17 @@ impl From<job::Container> for Container {
             no_init: container.no_init,
             entrypoint: container.entrypoint,
         }
+    }
+}
+
+impl From<PinnedImage> for job::PinnedImage {
+    fn from(PinnedImage { name, id, digest }: PinnedImage) -> Self {
+        job::PinnedImage { name, id, digest }
+    }
+}
+
+impl From<job::PinnedImage> for PinnedImage {
+    fn from(job::PinnedImage { name, id, digest }: job::PinnedImage) -> Self {
+        PinnedImage { name, id, digest }
     }
 }

@@ -37,6 +37,7 @@ pub(super) fn head(spec: &JobSpec) -> job::Job {
         graph: spec.graph.get().map(Into::into),
         alerts: spec.alerts.iter().map(Into::into).collect(),
         narrowing: spec.narrowing.get().map(|narrowing| Box::new(narrowing.into())),
+        images: spec.images.iter().cloned().map(Into::into).collect(),
     }
 }
 
@@ -68,6 +69,7 @@ impl TryFrom<job::Job> for JobSpec {
             retention: job.retention.map(Retention::from),
             source: job.source.map(|source| Box::new(source.into())),
             narrowing: job.narrowing.map(|narrowing| model::Narrowing::from(*narrowing)).into(),
+            images: job.images.into_iter().map(Into::into).collect(),
             graph: job.graph.map(JobGraph::try_from).transpose()?.into(),
             alerts: job.alerts.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
         })

@@ -9,18 +9,21 @@ mod due;
 mod extensions;
 mod failing_gpus;
 mod hello;
+mod images;
 mod lease;
 mod offer;
 mod report;
 mod start;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub use config::Config;
 use extensions::HeldExtensions;
 use failing_gpus::FailingGpus;
 use lease::Lease;
-use model::{Attempt, Element, FaultKind, GpuSet, Load, NodeCondition, Resources, RunId};
+use model::{
+    Attempt, Element, FaultKind, GpuSet, Load, NodeCondition, PinnedImage, Resources, RunId,
+};
 use offer::OfferTimer;
 use proto::job::{Crowding, EngineEnforcement, ImagePull, Unstored};
 use proto::session::{
@@ -64,6 +67,8 @@ pub enum Event {
     Measured(Load),
     /// The images that the node is pulling have changed, or their progress.
     Pulling(Vec<ImagePull>),
+    /// The node has resolved the name of an image for an attempt, which now waits for [`Effect::UseImage`].
+    FoundImage(Attempt, PinnedImage),
     /// Other attempts wait for their artifacts to be stored, or for another reason.
     Storing(Vec<Unstored>),
     /// The forwarding of output has got further, or has fallen behind.
@@ -95,6 +100,13 @@ pub enum Effect {
     LeaveSession,
     /// Tell the operator that the node is registered from another machine.
     NotAdmitted(not_admitted::Reason),
+    /// Let an attempt start with this image, which may not be the one of its [`Event::FoundImage`].
+    UseImage {
+        /// The attempt.
+        attempt: Attempt,
+        /// The image of its run.
+        image: PinnedImage,
+    },
 }
 
 /// The worker part.
@@ -121,6 +133,10 @@ pub struct Worker {
     leaving: bool,
     load: Option<Load>,
     pulls: Vec<ImagePull>,
+    /// What the node has found for the attempts that wait to be told their image.
+    found_images: BTreeMap<Attempt, PinnedImage>,
+    /// As in the last welcome.
+    leader_pins_images: bool,
     unstored: Vec<Unstored>,
     /// The attempts that wait for an output file, according to the supervisor.
     stalled_files: Vec<proto::job::Attempt>,
@@ -160,6 +176,8 @@ impl Worker {
             leaving: false,
             load: None,
             pulls: Vec::new(),
+            found_images: BTreeMap::new(),
+            leader_pins_images: false,
             unstored: Vec::new(),
             stalled_files: Vec::new(),
             crowding: None,
@@ -286,6 +304,7 @@ impl Worker {
                 self.pulls = pulls;
                 self.condition(effects);
             }
+            Event::FoundImage(attempt, found) => self.found_image(attempt, found, effects),
             Event::Storing(unstored) if unstored == self.unstored => {}
             Event::Storing(unstored) => {
                 self.unstored = unstored;
@@ -331,6 +350,8 @@ impl Worker {
         self.recovered.clear();
         let lease = self.lease.registered(welcome.hello_number, welcome.lease_ms, now.steady_ms);
         effects.extend(lease.map(|lease| to_supervisor(to_supervisor::Kind::Lease(lease))));
+        self.leader_pins_images = welcome.pins_images;
+        self.ask_for_images_again(effects);
     }
 
     fn on_control_message(&mut self, now: Now, message: ToWorker, effects: &mut Vec<Effect>) {
@@ -360,6 +381,7 @@ impl Worker {
                 effects.push(to_supervisor(to_supervisor::Kind::Timeout(timeout)));
             }
 
+            Some(to_worker::Kind::UseImage(answer)) => self.use_image(answer, effects),
             Some(to_worker::Kind::ReportAck(ack)) => self.on_report_ack(ack.number, effects),
             Some(to_worker::Kind::LeaseAck(ack)) => {
                 if self.lease.accepts_term(ack.term, now.steady_ms)
@@ -402,6 +424,7 @@ impl Worker {
 
         for attempt in &attempts {
             self.held.remove(attempt);
+            self.found_images.remove(attempt);
         }
         let attempts = attempts.into_iter().map(Into::into).collect();
         effects.push(to_supervisor(to_supervisor::Kind::Forget(Forget { attempts })));

@@ -513,6 +513,7 @@ impl Node {
                 worker::Effect::ToControl(message) => self.sent.extend(message.kind),
                 worker::Effect::LeaveSession => self.has_left = true,
                 worker::Effect::NotAdmitted(reason) => panic!("{reason:?}"),
+                worker::Effect::UseImage { .. } => panic!("no task has an image"),
                 worker::Effect::Timer(_) => {}
             }
         }

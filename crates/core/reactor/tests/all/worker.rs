@@ -13,6 +13,9 @@ struct World {
     /// The starts that the supervisor received: the first sequence number and the count.
     started: Vec<(u64, usize)>,
     hellos: Vec<session::Hello>,
+    /// The ids of the images that were sent to the leader, and of those that attempts may use.
+    proposed_images: Vec<String>,
+    used_images: Vec<String>,
     now: Now,
 }
 
@@ -40,6 +43,8 @@ impl World {
             worker: Worker::new(config),
             started: vec![],
             hellos: vec![],
+            proposed_images: vec![],
+            used_images: vec![],
             now: Now::default(),
         };
         let supervisor_id = vec![5; 16];
@@ -60,11 +65,14 @@ impl World {
                         self.started.push((start.seq, start.items.len()));
                     }
                 }
-                Effect::ToControl(message) => {
-                    if let Some(to_control::Kind::Hello(hello)) = message.kind {
-                        self.hellos.push(hello);
+                Effect::ToControl(message) => match message.kind {
+                    Some(to_control::Kind::Hello(hello)) => self.hellos.push(hello),
+                    Some(to_control::Kind::FoundImage(found)) => {
+                        self.proposed_images.push(found.id)
                     }
-                }
+                    _ => {}
+                },
+                Effect::UseImage { image, .. } => self.used_images.push(image.id),
                 Effect::Timer(_) | Effect::LeaveSession | Effect::NotAdmitted(_) => {}
             }
         }
@@ -102,6 +110,39 @@ fn late_assignments_are_neither_started_nor_held() {
     let hello = world.hellos.last().expect("each session starts with a hello");
     let held: Vec<u32> = hello.held.iter().map(|attempt| attempt.index).collect();
     assert_eq!((hello.seen_epoch, hello.seen_seq, held), (1, 7, vec![5, 6, 7]));
+}
+
+#[test]
+fn an_attempt_waits_for_the_image_of_its_run_across_sessions() {
+    let mut world = World::registered();
+    let register = |world: &mut World, hello_number, pins_images| {
+        world.handle(Event::SessionClosed);
+        world.handle(Event::SessionOpened);
+        let supervisor_id = vec![5; 16];
+        let welcome =
+            Welcome { epoch: 1, supervisor_id, hello_number, pins_images, ..Welcome::default() };
+        world.receive(to_worker::Kind::Welcome(welcome));
+    };
+    let image = |id: &str| model::PinnedImage { id: id.to_owned(), ..Default::default() };
+    let [first, second] = [1, 2].map(|index| {
+        let element = model::Element { run: model::RunId(1), task: 0, index };
+        model::Attempt { element, number: 1 }
+    });
+    register(&mut world, 2, true);
+    world.assign(1, 2);
+
+    world.handle(Event::FoundImage(first, image("own")));
+    register(&mut world, 3, true);
+    assert_eq!(world.proposed_images, ["own", "own"]);
+    assert!(world.used_images.is_empty());
+    let answer =
+        session::UseImage { attempt: Some(first.into()), pinned: Some(image("other").into()) };
+    world.receive(to_worker::Kind::UseImage(answer));
+    assert_eq!(world.used_images, ["other"]);
+
+    world.handle(Event::FoundImage(second, image("own")));
+    register(&mut world, 4, false);
+    assert_eq!(world.used_images, ["other", "own"], "the previous release never answers");
 }
 
 #[test]

@@ -19,6 +19,7 @@ pub(crate) mod lose_node;
 pub(crate) mod member;
 pub(crate) mod move_elements;
 pub(crate) mod node_condition;
+pub(crate) mod pin_image;
 pub(crate) mod place;
 pub(crate) mod plan_drain;
 pub(crate) mod pool;

@@ -79,7 +79,11 @@ pub(super) fn apply_end(
 
 /// Finds the live attempt if it is the element's current one, placed on this node, and not known to
 /// have succeeded.
-fn current(state: &State, node: NodeId, attempt: Attempt) -> Option<(u32, &ActiveAttempt)> {
+pub(super) fn current(
+    state: &State,
+    node: NodeId,
+    attempt: Attempt,
+) -> Option<(u32, &ActiveAttempt)> {
     let run = state.runs.get_if_decoded(attempt.element.run)?;
     let task = attempt.element.task as usize;
     let ordinal = run.spec.tasks.get(task)?.indices().ordinal(attempt.element.index)?;

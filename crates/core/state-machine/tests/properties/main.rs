@@ -14,6 +14,7 @@ mod drained;
 mod full;
 mod graphs;
 mod held;
+mod images;
 mod jobs;
 mod kept;
 mod members;

@@ -98,6 +98,11 @@ pub(crate) enum Step {
         most: Option<u8>,
         after: Option<Option<u8>>,
     },
+    PinImage {
+        node: u8,
+        which: u8,
+        version: u8,
+    },
     Wait {
         ms: u16,
     },
@@ -146,7 +151,7 @@ pub(crate) fn step() -> impl Strategy<Value = Step> {
             .prop_map(|(node, is_degraded)| Step::SetCondition { node, is_degraded }),
         1 => (0..3u8, prop::bool::weighted(0.3), prop::bool::weighted(0.1))
             .prop_map(|(node, force, stale)| Step::Remove { node, force, stale }),
-        2 => (1..12u8, 1..3u8, 0..4u8, 0..768u16)
+        2 => (1..12u8, 1..3u8, 0..4u8, 0..1536u16)
             .prop_map(|(elements, cpus, key, flavor)| Step::Submit { elements, cpus, key, flavor }),
         6 => (0..3u8, 0..3u8, 1..5u8, any::<bool>(), prop::bool::weighted(0.1))
             .prop_map(|(node, skip, count, prefetched, stale)| Step::Place { node, skip, count, prefetched, stale }),
@@ -162,10 +167,10 @@ pub(crate) fn step() -> impl Strategy<Value = Step> {
         1 => any::<(u8, bool)>().prop_map(|(run, undo)| Step::Keep { run, undo }),
         1 => (any::<u8>(), 49..102u8)
             .prop_map(|(run, priority)| Step::SetPriority { run, priority }),
-        1 => prop_oneof![
-            (any::<(u8, Option<u8>)>(), proptest::option::of(0..4u8), any::<Option<Option<u8>>>())
-                .prop_map(|((run, timeout_s), most, after)| Step::UpdateRun { run, timeout_s, most, after }),
-        ],
+        1 => (any::<(u8, Option<u8>)>(), proptest::option::of(0..4u8), any::<Option<Option<u8>>>())
+            .prop_map(|((run, timeout_s), most, after)| Step::UpdateRun { run, timeout_s, most, after }),
+        1 => (0..3u8, any::<u8>(), 0..3u8)
+            .prop_map(|(node, which, version)| Step::PinImage { node, which, version }),
         2 => (0..600u16).prop_map(|ms| Step::Wait { ms }),
         1 => prop_oneof![
             (0..600u16).prop_map(|ms| Step::Leap { ms }),
@@ -197,10 +202,14 @@ pub(crate) fn register(node: u8, supervisor: u8, cpus: u8) -> Kind {
                 proto::job::Counted { name: model::gpus::NAME.into(), amount: 2_000 },
             ],
         }),
-        // Only the second node has this label.
+        // Only the second node has the first label.
         labels: (node == 1)
             .then(|| proto::job::Label { key: "disk".into(), value: "ssd".into() })
             .into_iter()
+            .chain([proto::job::Label {
+                key: model::Container::ENGINE_LABEL.into(),
+                value: String::new(),
+            }])
             .collect(),
         supervisor_id: Uuid::from_u128(u128::from(supervisor) + 100).as_bytes().to_vec(),
         // The last node has no lease.
@@ -324,6 +333,9 @@ pub(crate) fn submit(elements: u8, cpus: u8, key: u8, flavor: u16) -> Kind {
     if upper & 32 > 0 {
         task.checkpoint =
             Some(Box::new(model::Checkpoint { signal: 10, criu: false, every_ms: 1_000 }));
+    }
+    if upper & 64 > 0 {
+        task.container.image = "tool".into();
     }
     let name = if flavor.is_multiple_of(5) { "nightly" } else { "" }.to_owned();
     let owner = format!("u{}", flavor % 2);
@@ -493,6 +505,21 @@ pub(crate) fn update_run(
         after: runs.map(|runs| record::NewAfter { runs, ..Default::default() }),
         ..Default::default()
     })
+}
+
+/// Reports an image for one of the attempts on a node. Version 0 is invalid.
+pub(crate) fn pin_image(state: &State, node: u8, which: u8, version: u8) -> Option<Kind> {
+    let node = state.node(node_id(node))?;
+    let at = node.assigned.values().nth(usize::from(which) % node.assigned.len().max(1))?;
+    let run = state.run(at.run)?;
+    let number = run.tasks[at.task as usize].live.get(&at.ordinal)?.number;
+    Some(Kind::PinImage(record::PinImage {
+        node_id: node.id.to_bytes(),
+        epoch: node.epoch,
+        attempt: Some(run.attempt(at.run, at.task, at.ordinal, number).into()),
+        id: if version == 0 { "../a".to_owned() } else { format!("sha256:{version}") },
+        digest: String::new(),
+    }))
 }
 
 pub(crate) fn cancel(state: &State, run: u8, first: u8, last: u8) -> Kind {

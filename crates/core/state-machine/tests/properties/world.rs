@@ -9,9 +9,9 @@ use state_machine::{Action, Answer, Assigned, Event, RaisedAlert, State, Timer};
 
 use crate::naive;
 use crate::steps::{
-    Step, cancel, create_token, drain, end_recovery, hold, keep, lose, place, recover, register,
-    reject_unplaceable, release, remove, report, rerun, resume, revoke_token, set_condition,
-    set_member, set_member_key, set_priority, submit, update_run, with_old_key,
+    Step, cancel, create_token, drain, end_recovery, hold, keep, lose, pin_image, place, recover,
+    register, reject_unplaceable, release, remove, report, rerun, resume, revoke_token,
+    set_condition, set_member, set_member_key, set_priority, submit, update_run, with_old_key,
 };
 use crate::store::{Store, created};
 
@@ -32,6 +32,8 @@ pub(crate) struct World {
     /// The number of audited changes by action.
     pub(crate) changes: BTreeMap<Action, u64>,
     pub(crate) fences: BTreeMap<(RunId, u32), (u64, u32)>,
+    /// The images that each run had after the last batch.
+    pub(crate) images: BTreeMap<RunId, Vec<model::PinnedImage>>,
     /// The number of runs that ticks and alerts have started.
     pub(crate) unsubmitted: u64,
     pub(crate) ledger: Vec<TickRecord>,
@@ -79,6 +81,7 @@ impl World {
         for event in applied.events {
             self.check_event(event);
         }
+        self.check_images();
         self.check_snapshot();
         naive::check(&self.state);
         let broken = self.state.check_invariants();
@@ -99,6 +102,17 @@ impl World {
         self.apply(Kind::ShiftTime(record::ShiftTime { to_ms, ..Default::default() }), (1, 1));
         self.time_ms = to_ms;
         self.clock = LeaderClock::default();
+    }
+
+    /// A run has one image for each name, which never changes.
+    fn check_images(&mut self) {
+        for id in self.state.runs().ids() {
+            let Some(run) = self.state.runs().get_if_decoded(id) else { continue };
+            let images = &run.spec.images;
+            let before = self.images.insert(id, images.clone()).unwrap_or_default();
+            assert!(images.starts_with(&before), "{before:?} became {images:?}");
+            assert!(images.iter().all(|one| run.spec.pinned_image(&one.name) == Some(one)));
+        }
     }
 
     /// A state restored from a snapshot equals the original.
@@ -253,6 +267,7 @@ impl World {
             Step::UpdateRun { run, timeout_s, most, after } => {
                 Some(update_run(&self.state, run, timeout_s, most, after))
             }
+            Step::PinImage { node, which, version } => pin_image(&self.state, node, which, version),
             Step::SetPriority { run, priority } => Some(set_priority(&self.state, run, priority)),
             Step::Leap { ms } => return self.leap(ms.into()),
             Step::Shift { ms } => return self.shift(ms.into()),

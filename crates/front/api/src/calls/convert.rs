@@ -58,6 +58,7 @@ pub(crate) fn accept_job(caller: &Caller, job: &mut JobSpec) -> Result<(), Refus
     job.run_as = caller.resolve_run_as(&job.run_as)?;
     caller.require_rights_to_drained_nodes(job)?;
     (job.source, job.narrowing) = Default::default();
+    job.images.clear();
     caller.narrow(job);
     job.set_alert_author(&Default::default());
     job.graph =
@@ -231,6 +232,13 @@ mod tests {
         assert_eq!(spec.tasks[0].resources.cpu_milli, 1000);
         assert_eq!((spec.tasks[0].priority, spec.tasks[0].grace_ms), (50, 30_000));
         assert_eq!((none.tasks[0].priority, none.tasks[0].grace_ms), (0, 0));
+    }
+
+    #[test]
+    fn only_nodes_say_what_the_name_of_an_image_stands_for() {
+        let mut spec = JobSpec { images: vec![Default::default()], ..JobSpec::default() };
+        accept_job(&Caller { role: model::Role::Admin, ..Caller::default() }, &mut spec).unwrap();
+        assert_eq!(spec.images, []);
     }
 
     #[test]

@@ -17,6 +17,13 @@ export const hasItems = (task) => Boolean(task.each || task.each_node || task.it
 export const hasIndices = (task) => Boolean(task.array || task.gang) || hasItems(task);
 export const isMoreUrgent = (state, other) => !other || URGENCY.indexOf(state) < URGENCY.indexOf(other);
 
+/** The name of a task's image, with its digest or id once the run has resolved it. */
+export function imageOf(task, images = []) {
+  const name = task.container?.image;
+  const pinned = images.find((one) => one.name === name);
+  return pinned && !name.includes("@") ? `${name} (${pinned.digest ?? pinned.id})` : name;
+}
+
 /** The values of its parameters, by name. */
 export function parameters(job) {
   const variables = Object.entries(job.tasks[0].env ?? {}).filter(([name]) => name.startsWith("PARAM_"));

@@ -35,9 +35,9 @@ Examples:
 The command prints the number of the new run, which refers to the old one and
 takes over the results of elements that are not repeated. The old run does not
 change. In a graph, all that depends on a repeated element is repeated too, and
-so is `finally`. The job and its files are those of the old run, unless
-`--latest`, `--file`, `--upload`, `--param`, `--memory` or `--timeout` changes
-them.";
+so is `finally`. The job, its files and its images are those of the old run,
+unless `--latest`, `--file`, `--upload`, `--image`, `--param`, `--memory` or
+`--timeout` changes them.";
 
 #[derive(clap::Args, Debug)]
 #[command(after_long_help = EXAMPLES)]
@@ -64,6 +64,9 @@ pub(crate) struct Args {
     /// Upload PATH again, with its current contents (can be repeated)
     #[arg(long = "upload", value_name = "PATH[=DEST]", conflicts_with = "file")]
     uploads: Vec<String>,
+    /// Use what IMAGE stands for now, instead of the image of the old run
+    #[arg(long, value_name = "IMAGE", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    image: Option<String>,
     /// Override a parameter; the other parameters keep their values
     #[arg(long = "param", value_name = "NAME=VALUE", value_parser = run::param)]
     params: Vec<(String, String)>,
@@ -170,6 +173,7 @@ async fn changes(
         latest: args.latest,
         memory_bytes: args.memory.unwrap_or_default(),
         timeout_ms: args.timeout,
+        image: args.image.clone().unwrap_or_default(),
         ..RerunRequest::default()
     };
 

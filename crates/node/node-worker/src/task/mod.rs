@@ -14,6 +14,7 @@ mod local_tasks;
 mod pull_pauses;
 mod pull_reports;
 mod pulls;
+mod run_image;
 mod staging;
 mod task_users;
 mod unstored;
@@ -31,6 +32,7 @@ pub use local_tasks::LocalTasks;
 use proto::session::{ToWorker, to_worker};
 use proto::supervisor::{FromSupervisor, ToSupervisor, from_supervisor, to_supervisor};
 use reactor::worker::{Config, Effect, Event, Worker};
+use run_image::Undecided;
 use staging::Done;
 pub use staging::Staging;
 use tokio::sync::watch;
@@ -248,6 +250,10 @@ impl<C: Connector> Task<C> {
                         out.push(ToSupervisor { kind: Some(to_supervisor::Kind::Staged(staged)) });
                         continue;
                     }
+                    Done::Resolved(undecided) => match self.hold_for_image(undecided) {
+                        Some(event) => event,
+                        None => continue,
+                    },
                     Done::Collected(ended) => from_supervisor(from_supervisor::Kind::Ended(ended)),
                 },
                 event = conditions.next() => event,
@@ -283,6 +289,18 @@ impl<C: Connector> Task<C> {
             self.step(next, &mut out);
             self.handle_waiting(&mut out);
         }
+    }
+
+    /// Holds an attempt back until the cluster has decided on its image, and returns the event that asks for that.
+    fn hold_for_image(&mut self, undecided: Box<Undecided>) -> Option<Event> {
+        let attempt = undecided.attempt();
+        // One that was canceled during its pull gets no answer, and may be forgotten already.
+        if !self.worker.holds(attempt) {
+            return None;
+        }
+        let event = Event::FoundImage(attempt, undecided.found.clone());
+        self.local.as_mut()?.staging.hold(undecided);
+        Some(event)
     }
 
     /// Handles what else the control part has sent, so that the supervisor is woken once for all of it:
@@ -344,6 +362,11 @@ impl<C: Connector> Task<C> {
                 }
                 Effect::Timer(at_ms) => self.timer = Some(self.clock.at(at_ms)),
                 Effect::LeaveSession => self.session.leave(),
+                Effect::UseImage { attempt, image } => {
+                    if let Some(local) = &mut self.local {
+                        local.staging.use_image(attempt, image);
+                    }
+                }
                 Effect::NotAdmitted(reason) => {
                     if let Some(local) = &mut self.local {
                         self.turned_away = local.host_change.not_admitted(reason).err();

@@ -11,9 +11,9 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use container::Handover;
-use container::engine::{Engine, PullError};
+use container::engine::Engine;
 use files::Error;
-use model::{Artifacts, Attempt, NodeId};
+use model::{Artifacts, Attempt, NodeId, PinnedImage};
 use node_cluster::files::{Files, on_thread};
 use proto::job::outcome::Ending;
 use proto::job::{AttemptEnd, Outcome, StopCause};
@@ -22,7 +22,8 @@ use tokio::sync::{Mutex, Semaphore, watch};
 use tokio::task::JoinSet;
 
 use super::directory::{Collected, Directories, SPARE_WAIT, checkpoint_dir};
-use super::images::{Images, Provided, Wanted};
+use super::images::{Images, Wanted};
+use super::run_image::{self, Undecided};
 use super::task_users::TaskUsers;
 use super::unstored::Waiting;
 
@@ -41,6 +42,8 @@ const DUMP_INTERVAL: Duration = Duration::from_millis(100);
 pub(super) enum Done {
     /// The answer for the supervisor.
     Staged(Staged),
+    /// An attempt that now has to be told the image of its run.
+    Resolved(Box<Undecided>),
     /// The end for the reactor.
     Collected(Ended),
 }
@@ -60,6 +63,8 @@ pub struct Staging {
     /// Those of a former supervisor. They stay until their ends are committed.
     former: Vec<Attempt>,
     collecting: BTreeSet<Attempt>,
+    /// Those that wait to be told the image of their run.
+    undecided: BTreeMap<Attempt, Box<Undecided>>,
     /// For each attempt that CRIU dumps, the task that stores its dumps. It ends when this is dropped.
     dumped: BTreeMap<Attempt, JoinSet<()>>,
     work: JoinSet<Done>,
@@ -242,6 +247,7 @@ impl Staging {
             wanted: BTreeMap::new(),
             former: Vec::new(),
             collecting: BTreeSet::new(),
+            undecided: BTreeMap::new(),
             work: JoinSet::new(),
             starts: Arc::new(Semaphore::new(STARTS_MAX)),
             ends: Arc::new(Semaphore::new(ENDS_MAX)),
@@ -276,6 +282,7 @@ impl Staging {
     ) {
         self.work = JoinSet::new();
         self.collecting = BTreeSet::new();
+        self.undecided.clear();
         self.disk_hangs.send_replace(false);
         for AttemptEnd { attempt, outcome } in recovered {
             let turn = attempt.and_then(|attempt| self.turn(attempt.into(), &self.ends));
@@ -320,6 +327,7 @@ impl Staging {
         let criu = self.criu.clone();
         let users = self.users.clone();
         let container = stage.container.take().filter(|container| !container.image.is_empty());
+        let pinned = container.as_ref().and_then(|container| container.pinned.clone());
         let mut wanted = container.map(|container| Wanted {
             task: (attempt.run, attempt.task),
             container: (*container).into(),
@@ -368,12 +376,33 @@ impl Staging {
                 }
             }
 
-            if staged.fault.is_empty()
-                && let Some(wanted) = wanted
-            {
-                provide_image(images, wanted, &mut staged).await;
+            if !staged.fault.is_empty() {
+                return Done::Staged(staged);
             }
-            Done::Staged(staged)
+            let Some(wanted) = wanted else { return Done::Staged(staged) };
+            if let Some(pinned) = pinned {
+                return Done::Staged(
+                    run_image::provide(images, wanted, (*pinned).into(), staged).await,
+                );
+            }
+            match run_image::resolve(images, wanted, staged).await {
+                Ok(undecided) => Done::Resolved(undecided),
+                Err(failed) => Done::Staged(*failed),
+            }
+        });
+    }
+
+    /// Holds an attempt back until [`Staging::use_image`].
+    pub(super) fn hold(&mut self, undecided: Box<Undecided>) {
+        self.undecided.insert(undecided.attempt(), undecided);
+    }
+
+    /// Lets an attempt go on with the image of its run.
+    pub(super) fn use_image(&mut self, attempt: Attempt, pinned: PinnedImage) {
+        let Some(undecided) = self.undecided.remove(&attempt) else { return };
+        let images = self.images.clone();
+        background::Essential.spawn_in(&mut self.work, "staging", async move {
+            Done::Staged(undecided.decide(images, pinned).await)
         });
     }
 
@@ -421,6 +450,7 @@ impl Staging {
     /// Removes the directory of an attempt whose end is committed, unless the next element takes it over.
     pub(super) fn forget(&mut self, attempt: Attempt) {
         self.wanted.remove(&attempt);
+        self.undecided.remove(&attempt);
         let Some(turn) = self.turn(attempt, &self.ends) else { return };
         self.attempts.remove(&attempt);
         self.dumped.remove(&attempt);
@@ -434,22 +464,5 @@ impl Staging {
                 if is_offered { Directories::remove_unless_taken } else { Directories::remove };
             turn.remove(remove).await;
         });
-    }
-}
-
-/// Finds or pulls an image, and records it or the failure in `staged`.
-async fn provide_image(images: Arc<Images>, wanted: Wanted, staged: &mut Staged) {
-    let image = wanted.container.image.clone();
-    match images.provide(wanted).await {
-        Ok(Provided { socket, traits, image }) => {
-            staged.engine = socket;
-            staged.traits = Some(traits);
-            staged.image_id = image.id;
-        }
-        Err(error) => {
-            staged.is_transient = !matches!(error, PullError::Final(_));
-            staged.is_postponed = matches!(error, PullError::Postponed(_));
-            staged.fault = format!("cannot get the image `{image}`: {error}");
-        }
     }
 }

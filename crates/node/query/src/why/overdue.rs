@@ -3,7 +3,7 @@
 //! Resources do not include open files and processes. A node that runs out of those starts nothing
 //! until another task ends, and waiting elements must not be counted as running.
 
-use model::{NodeId, text};
+use model::{NodeId, TaskPosition, text};
 use state_machine::ActiveAttempt;
 
 use super::answer::{Reason, ReasonCode};
@@ -32,7 +32,12 @@ fn is_overdue(live: &ActiveAttempt, now_ms: u64) -> bool {
 
 /// Explains why an element has not started although its node responds and has allocated its
 /// resources.
-pub(super) fn starting(context: &Context<'_>, live: &ActiveAttempt, name: &str) -> Reason {
+pub(super) fn starting(
+    context: &Context<'_>,
+    task: TaskPosition,
+    live: &ActiveAttempt,
+    name: &str,
+) -> Reason {
     let now_ms = context.conditions.now_ms;
     if !is_overdue(live, now_ms) {
         return Reason::new(
@@ -56,6 +61,10 @@ pub(super) fn starting(context: &Context<'_>, live: &ActiveAttempt, name: &str) 
         );
     }
 
+    if let Some(reason) = waits_for_image(context, task, name) {
+        return reason;
+    }
+
     let node = context.view.state.node(live.node);
     let allocated = node.map_or(0, |node| node.running());
     let run = allocated.saturating_sub(context.view.overdue(live.node, now_ms));
@@ -72,4 +81,23 @@ pub(super) fn starting(context: &Context<'_>, live: &ActiveAttempt, name: &str) 
     );
     let change = "a task on that node ends; with higher limits (`ulimit -Hn`, `ulimit -u`, `pids.max`) the node runs more at once; or the file server of its program or directory answers again";
     Reason::new(ReasonCode::Starting, text, change)
+}
+
+/// The reason for a task whose run has no image for it yet.
+fn waits_for_image(context: &Context<'_>, task: TaskPosition, name: &str) -> Option<Reason> {
+    let spec = context.spec(task);
+    let image = &spec.container.image;
+    let pins_images = context.view.state.pins_images();
+    if image.is_empty() || !pins_images || context.resolved.spec.pinned_image(image).is_some() {
+        return None;
+    }
+
+    let first = if spec.files.has_directory { "provides the files of the task, " } else { "" };
+    Some(Reason::new(
+        ReasonCode::Starting,
+        format!("it waits on node {name} until the cluster knows which image `{image}` stands for"),
+        format!(
+            "a node {first}finds the image in its engine, and the cluster records it for the whole run"
+        ),
+    ))
 }

@@ -3,7 +3,11 @@
 use std::collections::BTreeMap;
 
 use model::outcome::signal_name;
-use model::{Attempt, Cause, NodeId, Outcome, RangeSet, StopCause, TaskPosition, TaskState, text};
+use model::{
+    Attempt, Cause, NodeId, Outcome, PinnedImage, RangeSet, StopCause, TaskPosition, TaskState,
+    text,
+};
+use proto::job::ImagePull;
 use state_machine::{ActiveAttempt, Progress, Run};
 
 use super::super::live::shown_state;
@@ -75,9 +79,9 @@ pub(super) fn groups(
             }
             TaskState::Scheduled if context.has_not_rejoined(node) => not_rejoined(&name),
             TaskState::Scheduled if prefetched => context.waits_for_room(node, &name, task),
-            TaskState::Scheduled if context.view.is_ready(node) => {
-                context.pulls(node, &name, task).unwrap_or_else(|| starting(context, first, &name))
-            }
+            TaskState::Scheduled if context.view.is_ready(node) => context
+                .pulls(node, &name, task)
+                .unwrap_or_else(|| starting(context, task, first, &name)),
             TaskState::Scheduled => unready(&name),
             TaskState::Running => runs(context, run, first, progress, &name, task, &group),
             TaskState::Stopping if !first.is_being_ended() => {
@@ -234,7 +238,9 @@ impl Context<'_> {
     fn pulls(&self, node: NodeId, name: &str, task: TaskPosition) -> Option<Reason> {
         let image = &self.spec(task).container.image;
         let pulls = &self.view.connections.get(&node)?.pulls;
-        let progress = &pulls.iter().find(|pull| pull.image == *image)?.progress;
+        let pinned = self.resolved.spec.pinned_image(image).map(PinnedImage::reference);
+        let is_own = |name: &String| name == image || Some(name) == pinned.as_ref();
+        let ImagePull { image, progress } = pulls.iter().find(|pull| is_own(&pull.image))?;
         Some(Reason::new(
             ReasonCode::PullsImage,
             format!("node {name} is pulling its image `{image}`: {progress}"),

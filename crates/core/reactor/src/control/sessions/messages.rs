@@ -206,6 +206,9 @@ fn task_for_node(state: &State, run: &Run, position: TaskPosition, ordinal: u32)
         }
         files.uploads.extend(run.needed_artifacts(position, ordinal));
     }
+    if let Some(container) = &mut task.container {
+        name_pinned_image(&run.spec, container);
+    }
     if task.checkpoint.is_some() {
         resume(&mut task, run.tasks[position as usize].progress.get(ordinal));
     }
@@ -225,6 +228,17 @@ fn task_for_node(state: &State, run: &Run, position: TaskPosition, ordinal: u32)
         task.env.extend(tick_variables(source));
     }
     task
+}
+
+/// Puts the image of the run into an assignment. It replaces the name too, for executors that read nothing else.
+fn name_pinned_image(job: &model::JobSpec, container: &mut job::Container) {
+    let Some(pinned) = job.pinned_image(&container.image) else { return };
+    container.image = pinned.reference();
+    container.pinned = Some(Box::new(pinned.clone().into()));
+    // Another pull would bring the same image.
+    if container.pull() == job::container::Pull::Always {
+        container.set_pull(job::container::Pull::Missing);
+    }
 }
 
 /// The tick of a run and its period. A run from before ticks had periods gets only the former.

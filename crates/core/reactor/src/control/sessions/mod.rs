@@ -12,6 +12,7 @@ mod condition;
 mod connections;
 mod extensions;
 mod gang;
+mod images;
 mod messages;
 mod placement_input;
 
@@ -239,6 +240,7 @@ impl Sessions {
                     self.to_review.insert(session.node);
                 }
             }
+            Some(to_control::Kind::FoundImage(found)) => self.found_image(id, found, context),
             // Output is handled by the node and never arrives here.
             Some(
                 to_control::Kind::Heartbeat(_)
@@ -395,6 +397,7 @@ impl Sessions {
             hello_number: session.hello.number,
             term,
             lease_ms: node.lease_ms,
+            pins_images: true,
         };
         // The supervisor may keep to this lease from now on, whatever the hello claimed.
         session.hello.lease_ms = node.lease_ms;

@@ -15,6 +15,7 @@ mod admission;
 mod clocks;
 mod condition;
 mod graphs;
+mod images;
 mod ticks;
 mod versions;
 

@@ -211,6 +211,7 @@ impl World {
                     self.after(delay_us, Event::Worker(node, worker::Event::Timer));
                 }
                 worker::Effect::NotAdmitted(reason) => panic!("no node is cloned: {reason:?}"),
+                worker::Effect::UseImage { .. } => panic!("no task has an image"),
                 worker::Effect::LeaveSession => panic!("the leader always answers"),
             }
         }

@@ -46,6 +46,10 @@ impl Service {
             let uploads = TaskFiles::try_from(files).map_err(invalid)?.uploads;
             replace_uploads(job.get_or_insert_with(|| JobSpec::clone(&old)), uploads)?;
         }
+        if !request.image.is_empty() {
+            let job = job.get_or_insert_with(|| JobSpec::clone(&old));
+            job.replace_image(&request.image).map_err(invalid)?;
+        }
         if let Some(faults) = job.as_ref().map(JobSpec::faults).filter(|faults| !faults.is_empty())
         {
             return Err(Refused::InvalidJob(faults));
@@ -124,6 +128,9 @@ impl Service {
         job.source = Some(Box::new(Source { version: found.version.number, ..source.clone() }));
         let view = self.handle.state().view().await?;
         crate::calls::jobs::aim(caller, &view, &mut job, &aim_of(old))?;
+        if !is_latest {
+            job.images.clone_from(&old.images);
+        }
         Ok(JobSpec { owner: old.owner.clone(), ..job })
     }
 }

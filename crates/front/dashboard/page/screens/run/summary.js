@@ -5,7 +5,7 @@ import { cause, duration, jobId, printable, shellLine, UNSUCCESSFUL } from "../.
 import { useLive } from "../../lib/live.js";
 import { hasRole, isOnlyForJobs, login } from "../../lib/login.js";
 import { link, linkWith } from "../../lib/route.js";
-import { allTasks, hasIndices, parameters } from "../../lib/tasks.js";
+import { allTasks, hasIndices, imageOf, parameters } from "../../lib/tasks.js";
 import { Decision } from "../../parts/approval.js";
 import { Counts, Facts, Loaded, RunLink, Section, State, Table, Time, Took } from "../../parts/basics.js";
 import { Graph } from "../../parts/graph.js";
@@ -22,16 +22,18 @@ const CHILDREN = [
   ["State", (child) => html`<${State} state=${child.state} />`, "tight"],
 ];
 
-function RunFacts({ detail: { run, job, source, parent, rerun_of, canceled, kept } }) {
+function RunFacts({ detail: { run, job, images, source, parent, rerun_of, canceled, kept } }) {
   const name = jobId(job);
   const reruns = useLive(
     async () => (run.ended_at ? (await get(["runs", run.run, "reruns"])).runs : []),
     [run.run, run.ended_at],
   ).data;
   const labels = Object.entries(run.labels).filter(([key]) => key !== "title");
+  const [first, second] = allTasks(job);
   const facts = {
     Owner: run.owner,
     "Runs as": job.run_as,
+    Image: !second && first.container?.image && html`<code>${printable(imageOf(first, images))}</code>`,
     Submitted: html`<${Time} at=${run.submitted_at} />`,
     "Not before": job.not_before && html`<${Time} at=${job.not_before} />`,
     "Start delay": job.start_delay_ms && duration(job.start_delay_ms),

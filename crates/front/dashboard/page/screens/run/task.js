@@ -3,7 +3,7 @@
 import { get } from "../../lib/api.js";
 import { count, duration, printable, resources, shellLine, UNSUCCESSFUL } from "../../lib/format.js";
 import { link } from "../../lib/route.js";
-import { allTasks, hasIndices, neededNames } from "../../lib/tasks.js";
+import { allTasks, hasIndices, imageOf, neededNames } from "../../lib/tasks.js";
 import { Empty, Facts, Section } from "../../parts/basics.js";
 import { Why } from "../../parts/why.js";
 import { html } from "../../vendor/preact.js";
@@ -27,7 +27,7 @@ function checkpoints({ criu, every_ms }) {
   return criu ? `by CRIU, ${when}` : when;
 }
 
-export default function Task({ detail: { run, job }, task: name, query }) {
+export default function Task({ detail: { run, job, images }, task: name, query }) {
   const task = allTasks(job).find((one) => one.name === name);
   if (!task) return html`<${Empty}>The run has no such task.<//>`;
   const [select, needs] = [query.index ? `${name}[${query.index}]` : name, neededNames(task)];
@@ -35,6 +35,7 @@ export default function Task({ detail: { run, job }, task: name, query }) {
   const facts = {
     Task: name,
     Command: task.command.length > 0 && html`<code>${printable(shellLine(task.command))}</code>`,
+    Image: task.container?.image && html`<code>${printable(imageOf(task, images))}</code>`,
     Reserves: resources(task.resources),
     Gang:
       task.gang &&

@@ -4,12 +4,15 @@ use model::job::{Conditions, Keep, Retention, Retries};
 use model::outcome::signal_name;
 use model::text::{cpus, exact_duration_ms, size};
 use model::{
-    By, Constraint, JobGraph, JobId, JobSpec, Limits, MaxFailed, NodeSelection, OnOom, Placement,
-    ProcessOptions, Rule, Source, TaskSpec, Ulimit, WhenFull,
+    By, Constraint, JobGraph, JobId, JobSpec, Limits, MaxFailed, NodeSelection, OnOom, PinnedImage,
+    Placement, ProcessOptions, Rule, Source, TaskSpec, Ulimit, WhenFull,
 };
 use proto::job::Job;
 
 use super::element::Facts;
+
+/// How many images of a graph are listed.
+const IMAGES_MAX: usize = 3;
 
 /// Labels and retention of the job, and the policies of its only task or the one with this name.
 pub(super) fn facts(job: &Job, task: Option<&str>) -> Facts {
@@ -23,13 +26,15 @@ pub(super) fn facts(job: &Job, task: Option<&str>) -> Facts {
     tell("labels", spec.labels.iter().map(|(key, value)| format!("{key}={value}")).collect());
 
     let is_selected = |of: &&TaskSpec| spec.tasks.len() == 1 || Some(of.name.as_str()) == task;
-    if let Some(task) = spec.tasks.iter().find(is_selected) {
+    let selected = spec.tasks.iter().find(is_selected);
+    if let Some(task) = selected {
         if spec.tasks.len() > 1 && !task.command.is_empty() {
             let line = model::words::shell_line(task.command.iter().map(String::as_str));
             facts.push(("command", line));
         }
         facts.extend(of_task(task));
     }
+    add_fact(&mut facts, "image", &images(&spec, selected));
 
     add_fact(&mut facts, "kept", &spec.retention.map(kept).unwrap_or_default());
     facts
@@ -118,6 +123,25 @@ fn checkpoint(&model::Checkpoint { signal, criu, every_ms }: &model::Checkpoint)
         parts.push(format!("every {}", time(every_ms)));
     }
     parts
+}
+
+/// The images that the run uses for the selected task, or else for all tasks.
+fn images(spec: &JobSpec, selected: Option<&TaskSpec>) -> Vec<String> {
+    let is_used =
+        |pinned: &&PinnedImage| selected.is_none_or(|task| task.container.image == pinned.name);
+    let describe = |pinned: &PinnedImage| {
+        if pinned.digest.is_empty() {
+            return format!("{} with the id {}", pinned.name, pinned.id);
+        }
+        pinned.reference()
+    };
+
+    let mut all: Vec<String> = spec.images.iter().filter(is_used).map(describe).collect();
+    if all.len() > IMAGES_MAX {
+        let more = all.split_off(IMAGES_MAX).len();
+        all.push(format!("and {more} more"));
+    }
+    all
 }
 
 fn container(container: &model::Container) -> Vec<String> {

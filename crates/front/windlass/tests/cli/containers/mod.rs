@@ -6,6 +6,7 @@ mod imported;
 mod kills;
 mod mock_registry;
 mod outages;
+mod pinned;
 mod podman;
 mod pulls;
 mod registry;

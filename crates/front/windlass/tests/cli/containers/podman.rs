@@ -128,6 +128,20 @@ fn podman_runs_a_task_once_and_stops_it() {
 }
 
 #[test]
+fn podman_keeps_the_image_of_a_run() {
+    let podman = Podman::start(false);
+    let node = Home::new().up_with(&["--container-engine", &podman.socket()]);
+    super::pinned::a_built_image_stays(
+        &node,
+        &format!("{KIND} --pull never"),
+        "image.tar",
+        |args| {
+            assert!(podman.spawn(args).wait().unwrap().success(), "{args:?}");
+        },
+    );
+}
+
+#[test]
 fn podman_passes_a_gpu_by_its_cdi_name_or_refuses_the_task() {
     let podman = Podman::start(false);
     let node =

@@ -12,7 +12,7 @@ use crate::node::{Home, unique_addr};
 /// The user `ann` with the password `sesame`.
 const USERS: &str = "ann:$2b$04$7vP5eGeh.k12743s4.chieTnQhEfo4D6IXrkF4Ni4gbybQp9S4t76\n";
 
-struct Registry(Child);
+pub(super) struct Registry(Child);
 
 impl Drop for Registry {
     fn drop(&mut self) {
@@ -22,7 +22,7 @@ impl Drop for Registry {
 }
 
 /// Starts a registry that has `ADDRESS/team/tool:1`, which the engine then lacks.
-fn registry(engine: &Engine) -> (Registry, String) {
+pub(super) fn registry(engine: &Engine) -> (Registry, String) {
     let (dir, address) =
         (engine.dir.path(), TcpListener::bind(unique_addr()).unwrap().local_addr().unwrap());
     fs::write(dir.join("users"), USERS).unwrap();

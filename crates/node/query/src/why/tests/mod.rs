@@ -18,6 +18,7 @@ use super::*;
 
 mod failing_nodes;
 mod faults;
+mod images;
 mod locks;
 mod mass_silence;
 mod parents;
