@@ -255,7 +255,11 @@ mod tests {
 
     use super::*;
 
-    fn resources(cpu_milli: u64, memory_bytes: u64, licenses: u64) -> Option<Resources> {
+    fn resources(
+        cpu_milli: u64,
+        memory_bytes: u64,
+        licenses: u64,
+    ) -> Option<proto::job::Resources> {
         let counted = [("license".to_owned(), licenses)].into_iter().collect();
         Some(proto::resources(model::Resources { cpu_milli, memory_bytes }, &counted))
     }
