@@ -116,7 +116,12 @@ impl Images {
         let is_podman = self.is_podman()?;
         let remote = Remote { engine: &self.engine, is_podman, name: &fetch.name, patience };
         if let Some(present) = &fetch.present {
-            self.check_access(&remote, &present.id, requester)?;
+            // The digest comes from the node's copy, and would help to get at a private image.
+            let digest = fetch.name.digest.as_deref().unwrap_or(&present.id);
+            let checked = self.check_access(&remote, &present.id, requester);
+            checked.map_err(|failure| {
+                Failure::new(failure.kind, failure.message.replace(digest, "…"))
+            })?;
             return Ok(present.clone());
         }
 

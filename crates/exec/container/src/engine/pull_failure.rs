@@ -6,13 +6,14 @@ use super::client::Error;
 
 /// The first row that has words of a message decides. The page of a proxy and errors of the network may contain the
 /// words of a registry's own refusal, so those come last.
-const SIGNS: [(FailureKind, &[&str]); 7] = [
+const SIGNS: [(FailureKind, &[&str]); 8] = [
     (FailureKind::NoRoom, &["no space left on device", "disk quota exceeded"]),
     (
         FailureKind::RateLimit,
         &["toomanyrequests", "too many requests", "rate limit", "http 429", "statuscode: 429"],
     ),
     (FailureKind::UnknownHost, &["no such host"]),
+    (FailureKind::ClosedPort, &["connection refused"]),
     (
         FailureKind::Outage,
         &[
@@ -97,6 +98,8 @@ pub enum FailureKind {
     RateLimit,
     /// The name of the registry has no address: it is mistyped, or the name service is at fault.
     UnknownHost,
+    /// Nothing listens at the port of the registry: that is mistyped, or the registry is down.
+    ClosedPort,
     /// It may pass or last, like the 404 of a proxy that has no route.
     Unclear,
     /// The engine's disk is full, and no image can be removed.
@@ -184,7 +187,11 @@ mod tests {
             (Denied, "Requesting bearer token: invalid status code from registry 403 (Forbidden)"),
             (Outage, "received unexpected HTTP status: 503 Service Unavailable"),
             (Outage, "pinging container registry a: invalid status code from registry 521 ()"),
-            (Outage, "Get \"http://a/v2/\": dial tcp 127.0.0.1:5001: connect: connection refused"),
+            (Outage, "Get \"http://a/v2/\": dial tcp 127.0.0.1:5001: i/o timeout"),
+            (
+                ClosedPort,
+                "Get \"http://a/v2/\": dial tcp 127.0.0.1:5001: connect: connection refused",
+            ),
             (RateLimit, "toomanyrequests: You have reached your pull rate limit"),
             (RateLimit, "reading manifest 1 in a: too many requests to registry"),
             (UnknownHost, "Get \"https://a/v2/\": dial tcp: lookup a on 10.0.0.1:53: no such host"),

@@ -107,6 +107,9 @@ impl Tries {
             FailureKind::UnknownHost if !registry.has_served && lasted >= UNKNOWN_HOST_WAIT => {
                 Err(PullError::Transient(message))
             }
+            FailureKind::ClosedPort if !registry.has_served && lasted >= UNCLEAR_WAIT => {
+                Err(PullError::Transient(message))
+            }
             _ if waited >= OUTAGE_WAIT => Err(PullError::Postponed(message)),
             _ => Ok(PAUSES.after(self.failures)),
         }
@@ -147,6 +150,7 @@ mod tests {
             (RateLimit, after(301, PullError::Postponed)),
             (Unclear, after(121, PullError::Transient)),
             (UnknownHost, after(3, PullError::Transient)),
+            (ClosedPort, after(121, PullError::Transient)),
             (NoRoom, after(0, PullError::Transient)),
             (NoRoomYet, after(120, PullError::Transient)),
             (NoEngine, None),
@@ -154,7 +158,9 @@ mod tests {
             assert_eq!(give_up(kind, &never_reached), expected, "{kind:?}");
         }
         let known = Registry { has_served: true, ..Registry::default() };
-        assert_eq!(give_up(UnknownHost, &known), after(301, PullError::Postponed));
+        for kind in [UnknownHost, ClosedPort] {
+            assert_eq!(give_up(kind, &known), after(301, PullError::Postponed));
+        }
     }
 
     #[test]

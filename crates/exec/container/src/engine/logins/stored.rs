@@ -157,7 +157,11 @@ fn ask(user: &TaskUser, helper: &str, server: &str) -> Result<Option<Login>, Fai
         if said.contains("credentials not found") {
             return Ok(None);
         }
-        return Err(failed(FailureKind::Unclear, &format!("has failed: {said}")));
+        let why = match said.trim() {
+            "" => format!("has failed; `echo {server} | {program} get` as that user shows why"),
+            said => format!("has failed: {said}"),
+        };
+        return Err(failed(FailureKind::Unclear, &why));
     }
 
     let HelperAnswer { username, secret } = serde_json::from_slice(&output.stdout)

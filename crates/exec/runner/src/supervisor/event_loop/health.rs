@@ -182,8 +182,12 @@ impl EventLoop {
         let overdue = self.running.iter().filter(|(_, running)| running.overdue);
         let mut texts: Vec<String> = overdue
             .map(|(_, running)| {
+                let attempt = running.attempt;
                 let pids = running.tree.processes();
-                format!("attempt {}: processes {pids:?} survive SIGKILL", running.attempt)
+                if pids.is_empty() && running.container.is_some() {
+                    return format!("attempt {attempt}: its container cannot be removed");
+                }
+                format!("attempt {attempt}: processes {pids:?} survive SIGKILL")
             })
             .collect();
         texts.extend(self.pending_starts.overdue(clock::boot_us()).map(|attempt| {

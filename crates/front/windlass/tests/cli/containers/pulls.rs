@@ -92,6 +92,8 @@ fn a_private_image_serves_only_those_who_could_pull_it(site: &Site) {
             refused(version(&node, image, &format!("--run-as nobody --pull {pull}")), DENIED);
         }
     }
+    let by_tag = version(&node, &private.tag, "--run-as nobody --pull never");
+    assert!(!by_tag.to_string().contains("sha256:"), "{by_tag}");
     refused(version(&node, &other_tag, "--run-as nobody"), DENIED);
     refused(version(&node, &private.digest, "--registry-secret wrong"), DENIED);
     let elsewhere = private.digest.replace("private/tool", "public");
