@@ -20,7 +20,6 @@ enum Sequel {
     Resume,
     ResumeGpu(u32),
     Recover,
-    NoticeHang,
     Repair(UnfitFor),
 }
 
@@ -75,9 +74,7 @@ impl<'a> Incidents<'a> {
             }
             Incident::HangDirectory => {
                 cluster.hanging.insert(id);
-                let noticed_ms = cluster.now_ms + self.random.pick(&[2, 11]) * SECOND;
-                self.pending.push((noticed_ms, id, Sequel::NoticeHang));
-                self.pending.push((later_ms + 20 * SECOND, id, Sequel::Repair(shared_directory())));
+                self.pending.push((later_ms + 60 * SECOND, id, Sequel::Repair(shared_directory())));
             }
             Incident::DrainNode => {
                 let wait_ms = self.random.chance(500).then_some(2 * SECOND);
@@ -234,11 +231,6 @@ impl<'a> Incidents<'a> {
                 Sequel::Lose => cluster.lose(id),
                 Sequel::Return => cluster.reconnect(id),
                 Sequel::Recover => cluster.set_degraded(id, ""),
-                Sequel::NoticeHang if cluster.hanging.contains(&id) => {
-                    cluster.registration(id).unmet_needs.push(shared_directory().to_string());
-                    cluster.report_condition(id);
-                }
-                Sequel::NoticeHang => {}
                 Sequel::Repair(part) => {
                     repair(cluster, id, &part);
                     has_repaired = true;
@@ -266,7 +258,7 @@ impl<'a> Incidents<'a> {
     }
 }
 
-fn shared_directory() -> UnfitFor {
+pub(crate) fn shared_directory() -> UnfitFor {
     UnfitFor::Directory(SHARED_DIRECTORY.to_owned())
 }
 

@@ -2,9 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model::{
-    Attempt, Element, Ending, NodeId, NotStarted, Outcome, StopCause, TaskState, UnfitFor,
-};
+use model::{Attempt, Element, Ending, NodeId, NotStarted, Outcome, StopCause, TaskState};
 use proto::job::{AttemptEnd, AttemptStart};
 use proto::record::{Report, command::Kind};
 use state_machine::Event;
@@ -12,7 +10,8 @@ use state_machine::Event;
 use crate::Fault;
 use crate::clients::Clients;
 use crate::cluster::{Cluster, Placed, report};
-use crate::draw::{SECOND, SHARED_DIRECTORY, Scenario, Setting, setup};
+use crate::draw::{SECOND, Scenario, Setting, setup};
+use crate::incidents::shared_directory;
 use crate::work::Lasts;
 
 pub(crate) struct Nodes<'a> {
@@ -28,8 +27,23 @@ fn attempts(cluster: &Cluster) -> Vec<(NodeId, u64)> {
 }
 
 fn start_hangs(cluster: &Cluster, placed: &Placed) -> bool {
-    let needs_directory = UnfitFor::Directory(SHARED_DIRECTORY.to_owned()).includes(placed.spec());
+    let needs_directory = shared_directory().includes(placed.spec());
     needs_directory && cluster.hanging.contains(&placed.live.node) && !placed.at.prefetched
+}
+
+/// Lets the nodes on which a start has hung for a while report the shared directory.
+fn notice_hangs(cluster: &mut Cluster) {
+    let need = shared_directory().to_string();
+    for (node, seq) in attempts(cluster) {
+        let Some(placed) = cluster.find(node, seq) else { continue };
+        let has_hung = start_hangs(cluster, &placed)
+            && placed.live.started_us == 0
+            && cluster.now_ms >= placed.live.placed_ms + 3 * SECOND;
+        if has_hung && !cluster.registration(node).unmet_needs.contains(&need) {
+            cluster.registration(node).unmet_needs.push(need.clone());
+            cluster.report_condition(node);
+        }
+    }
 }
 
 impl<'a> Nodes<'a> {
@@ -64,6 +78,9 @@ impl<'a> Nodes<'a> {
         clients: &Clients<'_>,
     ) -> Result<(), Fault> {
         cluster.prefetching.clear();
+        if !cluster.hanging.is_empty() {
+            notice_hangs(cluster);
+        }
         for (node, seq) in attempts(cluster) {
             let Some(placed) = cluster.find(node, seq) else { continue };
             let Some(outcome) = self.outcome(cluster, clients, &placed) else { continue };

@@ -167,7 +167,7 @@ features! {
         DegradePart 30 fork,
         PlanDrain 20 fork,
         DrainGpu 15 fork,
-        /// Starts in the shared directory hang on a node, which notices that some seconds later.
+        /// Starts in the shared directory hang on a node, which notices that when one has hung for some seconds.
         HangDirectory 30 fork,
         SetArrayLimit 20 fork,
         SetAfter 20 fork,

@@ -96,7 +96,7 @@ impl Oracle {
         }
         let is_requeued = self.requeued.contains(attempt);
         let is_second_start = !is_requeued && self.gets_second_start(ended);
-        let is_free = is_requeued || is_second_start;
+        let is_free = is_requeued || is_second_start || self.blames_node(ended);
         let tries = self.tries.entry(element).or_default();
         // Only other elements can show that the second node was at fault too.
         let is_alone = spec.array.is_none() && run.spec.source.is_none();
@@ -148,6 +148,21 @@ impl Oracle {
             && outcome.state(&[]) == Some(TaskState::Dead)
             && (self.state.run(run))
                 .is_none_or(|run| run.tasks[task as usize].failed_starts.contains(*ordinal))
+    }
+
+    /// Whether a start that was given up counts as no loss. That depends on the condition of its node in the
+    /// middle of an entry, so the state machine is believed.
+    fn blames_node(&self, ended: &AttemptEnded) -> bool {
+        let AttemptEnded { attempt, outcome, state, ordinal, .. } = ended;
+        if state.is_some() || !outcome.is_unreachable() {
+            return false;
+        }
+        let Element { run, task, .. } = attempt.element;
+        let before = self.tries.get(&attempt.element).map_or(0, |tries| tries.losses);
+        let run = self.state.run(run);
+        let after =
+            run.and_then(|run| Some(run.tasks[task as usize].retry_state.get(ordinal)?.losses));
+        after.is_none_or(|after| after == before)
     }
 
     /// Checks that waiting elements ended for a valid reason.

@@ -340,7 +340,7 @@ impl World {
             let Some(held) = supervisor.held.get(&attempt) else { return };
             let (spec, fence) = (held.spec.clone(), held.fence);
             if self.hostile && self.rng.chance(self.profile.start_failures) {
-                let why = if attempt.element.run.0.is_multiple_of(2) {
+                let why = if spec.gang.is_none() && attempt.element.run.0.is_multiple_of(2) {
                     NotStarted::Unreachable("its start has hung".to_owned())
                 } else {
                     NotStarted::Transient("no process is free".to_owned())
