@@ -29,8 +29,8 @@ pub(crate) struct Cluster {
     pub(crate) in_advance: BTreeSet<Attempt>,
     /// The nodes on which starts in the shared directory hang.
     pub(crate) hanging: BTreeSet<NodeId>,
-    /// The attempts whose start has hung, and was given up.
-    pub(crate) given_up: BTreeSet<Attempt>,
+    /// The attempts whose start has hung and was given up, each with the CPU time that its children had borrowed.
+    pub(crate) given_up: BTreeMap<Attempt, u64>,
     /// The nodes that may get work in advance now.
     pub(crate) prefetching: BTreeSet<NodeId>,
     /// What each node says about itself when it connects.
@@ -69,7 +69,7 @@ impl Cluster {
             withdrawn: BTreeSet::new(),
             in_advance: BTreeSet::new(),
             hanging: BTreeSet::new(),
-            given_up: BTreeSet::new(),
+            given_up: BTreeMap::new(),
             prefetching: BTreeSet::new(),
             hellos: BTreeMap::new(),
             expected: Vec::new(),
