@@ -72,8 +72,7 @@ pub(crate) fn execute(Args { command: Command::Link { dir } }: &Args) -> Result<
     Ok(0)
 }
 
-/// The line whose settings apply to the links. It begins with the link that was called.
+/// The line whose settings apply to the links.
 pub(crate) fn line() -> Vec<OsString> {
-    let program = std::env::args_os().next().unwrap_or_default();
-    vec![program, "slurm".into(), "link".into(), ".".into()]
+    ["windlass", "slurm", "link", "."].map(OsString::from).into()
 }

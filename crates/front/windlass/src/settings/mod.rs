@@ -20,7 +20,7 @@ mod variables;
 mod tests;
 
 use std::cell::OnceCell;
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsString;
 use std::path::Path;
 
 use clap::error::ErrorKind;
@@ -36,8 +36,6 @@ use tree::Tree;
 
 /// The command whose settings Slurm's commands use.
 const SLURM: &str = "slurm";
-/// Those of Slurm's commands that only read.
-const SLURM_READERS: [&str; 4] = ["squeue", "sinfo", "sacct", "seff"];
 /// The commands that go on without the user's file while its file system hangs or is stale. Others would do something
 /// else than the user has set, and so wait or fail.
 const WITHOUT_HOME: [&str; 10] =
@@ -71,7 +69,7 @@ pub(crate) fn command_line<C: OnDemand>(
         && let Some(files) = files.get()
     {
         settings.check_faults()?;
-        settings.check_user_file(files, &words[0])?;
+        settings.check_user_file(files)?;
     }
     let matches = parsed.matches.map_err(not_parsed)?;
     Ok(C::from_arg_matches(&matches).unwrap_or_else(|error| error.exit()))
@@ -107,7 +105,7 @@ impl Settings {
     }
 
     /// Keeps a command from silently calling another node than the user's file names.
-    fn check_user_file(&self, files: &Files, program: &OsStr) -> Result<(), Failure> {
+    fn check_user_file(&self, files: &Files) -> Result<(), Failure> {
         let user_file = paths::files(self.named.file.as_deref()).pop();
         let Some(user_file) = user_file.filter(paths::File::is_of_user) else { return Ok(()) };
         let has_variable = matches!(self.source_of_node, Some(Source::Variable(_)));
@@ -139,22 +137,12 @@ impl Settings {
         };
         match own_node::recall(&user_file.path) {
             Some(true) => Err(refusal("they name the node that you use")),
-            None if self.changes_runs(program) => {
-                Err(refusal("they may name the node that you use"))
-            }
+            None => Err(refusal("they may name the node that you use")),
             Some(false) if self.named.command == SLURM => Ok(()),
-            _ => {
+            Some(false) => {
                 out::note(format!("warning: {what}; calling the default node of this machine"));
                 Ok(())
             }
-        }
-    }
-
-    /// Whether a command that goes on without the home can do more than read.
-    fn changes_runs(&self, program: &OsStr) -> bool {
-        match self.named.command.as_str() {
-            SLURM => !SLURM_READERS.iter().any(|reader| Path::new(program).ends_with(reader)),
-            command => command == "cancel",
         }
     }
 }

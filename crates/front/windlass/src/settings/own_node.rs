@@ -17,7 +17,7 @@ const DIR: &str = "/var/tmp";
 /// Notes whether the settings in this file name a node.
 pub(super) fn remember(settings: &Path, names_node: bool) {
     if recall(settings) != Some(names_node) {
-        // Without the note, no command changes anything at a node that may be the wrong one.
+        // Without the note, no command calls a node that may be the wrong one.
         let _ = fs::remove_file(link());
         let _ = symlink(note(settings, names_node), link());
     }

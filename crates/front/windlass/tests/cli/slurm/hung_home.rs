@@ -60,10 +60,9 @@ fn a_stale_home_does_not_lead_to_another_node_than_its_settings_name() {
     // Without a network, nothing could reach a default node.
     let unnamed = "unset WINDLASS_NODE; unshare -n";
     let when_stale = |script: &str| start(&site, &stale, &format!("{unnamed} {script}"))();
-    for script in ["scancel 1", "scontrol hold 1", "windlass cancel 1"] {
+    for script in ["squeue", "scancel 1", "scontrol hold 1", "windlass cancel 1"] {
         refused(when_stale(script), "they may name the node");
     }
-    refused(when_stale("squeue"), "calling the default node");
 
     let settings = "home/.config/windlass/windlass.yaml";
     write(&site, settings, &format!("node: {}\n", site.api()));
