@@ -7,7 +7,7 @@
 //! - an attempt with a lower priority blocks it, or
 //! - the first task's start time is only a guess, and both have waited long enough (`WAIT_FACTOR`).
 
-use model::TimeBasis;
+use model::{NodeId, TimeBasis};
 use state_machine::queue::QueuedTask;
 use state_machine::sharing::Reservation;
 
@@ -35,6 +35,16 @@ struct Competitor<'a> {
     reserved_since_ms: u64,
     /// The resources that the task lacks on each of its reserved nodes.
     bottlenecks: Vec<(Slot, Bottleneck<'a>)>,
+}
+
+/// The reservation that a task asks for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Wish<'s> {
+    New,
+    /// Its stored reservation, which has these nodes.
+    Stay(&'s [NodeId]),
+    /// Other nodes than those of its stored reservation.
+    Move,
 }
 
 impl<'a> Competitors<'a> {
@@ -68,9 +78,10 @@ impl<'a> Competitors<'a> {
         &mut self,
         candidates: &Candidates<'_>,
         task: &WaitingTask<'a>,
-        is_renewal: bool,
+        stored: Option<&Reservation>,
     ) -> bool {
-        self.may_reserve_behind_all(candidates, task, is_renewal, 0)
+        let wish = stored.map_or(Wish::New, |stored| Wish::Stay(&stored.nodes));
+        self.may_reserve_behind_all(candidates, task, wish, 0)
             || self.lowest_running_priority(candidates) < task.request.priority()
     }
 
@@ -79,7 +90,7 @@ impl<'a> Competitors<'a> {
         &self,
         candidates: &Candidates<'_>,
         task: &WaitingTask<'a>,
-        is_renewal: bool,
+        stored: Option<&Reservation>,
         start: &Start<'_, '_>,
     ) -> bool {
         if start.blockers.iter().any(|blocker| blocker.priority < task.request.priority()) {
@@ -89,27 +100,38 @@ impl<'a> Competitors<'a> {
         let oldest_ms = start.blockers.iter().map(|blocker| blocker.since_ms).min();
         let blockers_run_time_ms =
             oldest_ms.map_or(0, |since_ms| start.time.at_ms.saturating_sub(since_ms));
-        self.may_reserve_behind_all(candidates, task, is_renewal, blockers_run_time_ms)
+        let wish = match stored {
+            Some(stored) if stored.nodes == start.node_ids() => Wish::Stay(&stored.nodes),
+            Some(_) => Wish::Move,
+            None => Wish::New,
+        };
+        self.may_reserve_behind_all(candidates, task, wish, blockers_run_time_ms)
     }
 
     /// Whether `task` may reserve a resource that other tasks, its competitors, have already
     /// reserved.
     ///
-    /// The answer is no if any competitor has a guaranteed start. Otherwise an existing reservation
-    /// may be renewed. For a new one, `task` and all competitors must have waited long enough (see
-    /// `WAIT_FACTOR`).
+    /// A reservation may always stay on nodes that no competitor has reserved, because its start may
+    /// have been promised. Else the answer is no if any competitor has a guaranteed start. Otherwise
+    /// an existing reservation may be renewed. For a new one, `task` and all competitors must have
+    /// waited long enough (see `WAIT_FACTOR`).
     fn may_reserve_behind_all(
         &self,
         candidates: &Candidates<'_>,
         task: &WaitingTask<'a>,
-        is_renewal: bool,
+        wish: Wish<'_>,
         blockers_run_time_ms: u64,
     ) -> bool {
         for competitor in self.tasks.iter().filter(|other| other.competes_with(candidates, task)) {
+            if let Wish::Stay(nodes) = wish
+                && !competitor.has_reserved_any(candidates, nodes)
+            {
+                continue;
+            }
             if competitor.is_start_guaranteed {
                 return false;
             }
-            if is_renewal {
+            if wish != Wish::New {
                 continue;
             }
 
@@ -135,6 +157,10 @@ impl<'a> Competitors<'a> {
 }
 
 impl Competitor<'_> {
+    fn has_reserved_any(&self, candidates: &Candidates<'_>, nodes: &[NodeId]) -> bool {
+        self.bottlenecks.iter().any(|(slot, _)| nodes.contains(&candidates.get(*slot).id))
+    }
+
     /// Whether `task` and `self.task` lack the same resource on a node that `self.task` has
     /// reserved. Only nodes that `task` could use count.
     fn competes_with(&self, candidates: &Candidates<'_>, task: &WaitingTask<'_>) -> bool {

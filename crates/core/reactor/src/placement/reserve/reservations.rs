@@ -53,9 +53,7 @@ impl<'a> Reservations<'a> {
         explanations: &mut Explanations<'a>,
     ) -> Option<Rc<BackfillWindow>> {
         let stored = task.stored_reservation(draft);
-        let is_renewal = stored.is_some();
-        if !self.has_budget() || !self.competitors.might_admit(&draft.candidates, task, is_renewal)
-        {
+        if !self.has_budget() || !self.competitors.might_admit(&draft.candidates, task, stored) {
             return None;
         }
 
@@ -73,7 +71,7 @@ impl<'a> Reservations<'a> {
         let selected =
             connected_part.or_else(|| node_choice::select(&openings, candidates, task, stored))?;
         let start = openings.start_in(&selected);
-        if !self.competitors.admit(candidates, task, is_renewal, &start) {
+        if !self.competitors.admit(candidates, task, stored, &start) {
             return None;
         }
 
@@ -124,11 +122,10 @@ impl<'a> Reservations<'a> {
         // Predict when each element fits on its node.
         let candidates = &draft.candidates;
         let stored = draft.state.sharing().reservation(task.request.task());
-        let is_renewal = stored.is_some();
         let mut elements = BTreeMap::new();
         for element in draft.pinned_elements(&task.request) {
             let waiting = task.with_request(element.request(&task.request));
-            if self.competitors.might_admit(candidates, &waiting, is_renewal) {
+            if self.competitors.might_admit(candidates, &waiting, stored) {
                 elements.insert(element.slot, waiting);
             }
         }
@@ -142,7 +139,7 @@ impl<'a> Reservations<'a> {
             node_choice::select_pinned(&openings, count_max, stored, candidates.now_ms);
         selected.retain(|opening| {
             let start = openings.start_in(&[*opening]);
-            self.competitors.admit(candidates, &elements[&opening.slot], is_renewal, &start)
+            self.competitors.admit(candidates, &elements[&opening.slot], stored, &start)
         });
         if selected.is_empty() {
             return None;

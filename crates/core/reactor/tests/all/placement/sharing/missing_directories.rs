@@ -171,17 +171,40 @@ fn a_start_that_was_given_up_goes_elsewhere_and_is_neither_a_retry_nor_usage() {
     let outcome = Some(Outcome::from_ending(ending).into());
     let ends = vec![AttemptEnd { attempt: Some(attempt.into()), outcome }];
     let events = world.apply(Kind::Report(record::Report { ends, ..world.report(node) }));
-    let used = events.iter().find_map(|event| match event {
-        Event::AttemptEnded(end) => Some(end.occupancy.time_us(end.placed_ms, &end.outcome)),
-        _ => None,
-    });
-    assert_eq!(used, Some(None));
+    assert_eq!(time_used(&events), None);
 
     world.pass(2);
     assert_eq!(world.place(), [run]);
     let live = world.run(run).tasks[0].live[&0].clone();
     assert_ne!(live.node, node);
     assert_eq!(live.failures, 0);
+}
+
+#[test]
+fn a_start_that_hangs_until_it_is_canceled_is_no_usage() {
+    let mut world = World::new(&[1]);
+    let run = world.submit("ann", task(1));
+    let plan = world.plan();
+    commit(&mut world.state, world.now_ms, plan);
+    let (node, attempt) = world.attempts(|_, _| true)[0];
+    world.pass(20);
+    world.apply(Kind::Cancel(record::Cancel { run, ..Default::default() }));
+
+    let withdrawn = Outcome::from_ending(Ending::NotStarted(NotStarted::Withdrawn));
+    let outcome = Some(Outcome { stopped: Some(StopCause::Cancel), ..withdrawn }.into());
+    let ends = vec![AttemptEnd { attempt: Some(attempt.into()), outcome }];
+    let events = world.apply(Kind::Report(record::Report { ends, ..world.report(node) }));
+    assert_eq!(time_used(&events), None);
+}
+
+/// When the attempt that ends in these events has had its room.
+fn time_used(events: &[Event]) -> Option<std::ops::Range<u64>> {
+    let end = events.iter().find_map(|event| match event {
+        Event::AttemptEnded(end) => Some(end),
+        _ => None,
+    });
+    let end = end.unwrap();
+    end.occupancy.time_us(end.placed_ms, &end.outcome)
 }
 
 #[test]

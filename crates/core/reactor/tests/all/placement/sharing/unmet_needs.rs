@@ -102,3 +102,22 @@ fn directories_split_the_queue_only_during_a_fault_also_after_a_snapshot() {
     world.set_unmet_needs(0, &[]);
     assert_eq!(world.state.queue().shapes().count(), 1);
 }
+
+#[test]
+fn a_reservation_stays_when_an_older_one_on_another_node_becomes_usable_again() {
+    let mut world = World::new(&[8, 2]);
+    let at_home = |cpus| TaskSpec { cwd: "/home".to_owned(), ..task(cpus) };
+    world.submit("ann", on_nodes(&[0], array(2, limited(4, 30))));
+    let blocker = world.submit("ann", on_nodes(&[1], limited(1, 60)));
+    world.place();
+    world.submit("ann", at_home(8));
+    world.place();
+
+    world.set_unmet_needs(0, &["directory:/home"]);
+    let promised = world.submit("bob", at_home(2));
+    world.submit("cy", at_home(1));
+    assert_eq!(world.place(), [0; 0]);
+
+    world.set_unmet_needs(0, &[]);
+    assert_eq!([world.place(), world.end(blocker)], [vec![], vec![promised]]);
+}
