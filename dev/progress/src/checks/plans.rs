@@ -190,7 +190,7 @@ fn is_in_the_way(cluster: &Cluster, elements: &[Need], victim: Attempt) -> bool 
 fn startable_count(cluster: &Cluster, elements: &[Need], victims: &[Attempt]) -> u64 {
     let Some(smallest) = elements.iter().min_by_key(|need| need.each) else { return 0 };
     let held = Held::by(cluster, |placed| {
-        placed.live.stop.is_none() && !victims.iter().any(|victim| ends_with(placed, *victim))
+        !placed.live.is_being_ended() && !victims.iter().any(|victim| ends_with(placed, *victim))
     });
     let lenders = smallest.lenders(cluster);
     let held_for = |need: &Need| held.with_loans(need, &lenders);
@@ -199,7 +199,9 @@ fn startable_count(cluster: &Cluster, elements: &[Need], victims: &[Attempt]) ->
     let spec = smallest.spec();
     let limits = [
         cluster.usable().filter_map(on_node).sum(),
-        held_for(smallest).allowed_count(smallest),
+        held_for(smallest)
+            .allowed_count(smallest)
+            .max(held.with_stranded_quota(smallest).allowed_count(smallest)),
         smallest.task_run().parallel_left(spec.indices().parallel_max()),
         smallest.run.parallel_left(),
     ];

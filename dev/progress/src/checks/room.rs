@@ -138,7 +138,7 @@ impl Need {
     /// Whether an attempt has the same owner, and children.
     fn counts_as_waiting_parent(&self, placed: &Placed) -> bool {
         placed.run.spec.owner == self.run.spec.owner
-            && placed.live.stop.is_none()
+            && !placed.live.is_being_ended()
             && placed.run.has_live_children(placed.at.task, placed.at.ordinal)
     }
 
@@ -319,6 +319,14 @@ impl<'a> Held<'a> {
             Some(self.cluster.state().node(parent.live.node)?.lendable_cpu_milli(parent.live.seq))
         });
         if need.is_distributed() { 0 } else { lendable.sum() }
+    }
+
+    /// The same without the quota of the [stranded CPUs](Self::stranded_milli), which a child may use elsewhere.
+    pub(super) fn with_stranded_quota(&self, need: &Need) -> Held<'a> {
+        let mut held = self.clone();
+        let taken = &mut held.owners.entry(need.run.spec.owner.clone()).or_default()[CPUS];
+        *taken = taken.saturating_sub(self.stranded_milli(need));
+        held
     }
 
     /// Whether a child could not run on its parent's node even if only waiting parents were there.

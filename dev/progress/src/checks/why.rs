@@ -167,8 +167,9 @@ pub(super) fn check(cluster: &mut Cluster, need: &Need) -> Result<(), Fault> {
 
     // Others may be first for what has become free. But if nobody takes it, something else is in the way.
     let before = kept_nodes(cluster.state(), &input);
-    let is_kept_anew =
-        kept_nodes(&state, &input).iter().any(|kept| kept.0 != need.id && !before.contains(kept));
+    let is_kept_anew = kept_nodes(&state, &input)
+        .iter()
+        .any(|kept| kept.run != need.id && !before.iter().any(|old| old.covers(kept)));
     let preempts = !plan(&state, &input).preempted.is_empty();
     let moves = is_kept_anew || preempts || starts(&input, state.clone(), |_| true);
 
@@ -187,10 +188,29 @@ pub(super) fn check(cluster: &mut Cluster, need: &Need) -> Result<(), Fault> {
     }
 }
 
-/// The nodes that the next plan keeps for each run.
-fn kept_nodes(state: &State, input: &PlacementInput) -> Vec<(RunId, Vec<NodeId>)> {
-    let expected = plan(state, input).expected;
-    let mut kept = Vec::from_iter(expected.iter().map(|one| (one.task.0, one.nodes.clone())));
+/// Nodes that a plan keeps for a run.
+struct Kept {
+    run: RunId,
+    nodes: Vec<NodeId>,
+    /// Until this time, short tasks may still use them.
+    from_ms: u64,
+}
+
+impl Kept {
+    /// Whether `other` leaves to other tasks all that this does.
+    fn covers(&self, other: &Kept) -> bool {
+        self.run == other.run && self.nodes == other.nodes && self.from_ms <= other.from_ms
+    }
+}
+
+/// What the next plan keeps.
+fn kept_nodes(state: &State, input: &PlacementInput) -> Vec<Kept> {
+    let expected = plan(state, input).expected.into_iter();
+    let mut kept = Vec::from_iter(expected.map(|one| Kept {
+        run: one.task.0,
+        nodes: one.nodes,
+        from_ms: one.at_ms,
+    }));
     if state.nodes().keys().all(|id| input.nodes.contains_key(id)) {
         return kept;
     }
@@ -205,7 +225,7 @@ fn kept_nodes(state: &State, input: &PlacementInput) -> Vec<(RunId, Vec<NodeId>)
             && is_gang(task)
             && explained.expected.iter().all(|one| one.task != task)
         {
-            kept.push((task.0, nodes));
+            kept.push(Kept { run: task.0, nodes, from_ms: 0 });
         }
     }
     kept
