@@ -137,7 +137,8 @@ impl Service {
 
     /// Says what may end the attempts of a run before the timeout that it has just got.
     async fn timeout_warnings(&self, run: u64) -> Vec<String> {
-        let of_drain = drain_warning(&self.handle.state().applied_view(), RunId(run));
+        let view = self.handle.state().view().await.ok();
+        let of_drain = view.and_then(|view| drain_warning(&view, RunId(run)));
         self.old_timeout_warning(run).await.into_iter().chain(of_drain).collect()
     }
 
