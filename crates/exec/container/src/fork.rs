@@ -71,7 +71,8 @@ pub(crate) fn until_finished(first: i32, mut lingers: PipeReader) -> Ending {
     }
 }
 
-fn children_cpu_us() -> u64 {
+/// The CPU time of all descendants of this process that have been waited for.
+pub fn children_cpu_us() -> u64 {
     // SAFETY: all zeros is a valid `rusage`, which the call fills in.
     let usage = unsafe {
         let mut usage = std::mem::zeroed::<libc::rusage>();

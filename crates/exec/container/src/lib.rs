@@ -23,6 +23,7 @@ use std::ffi::OsString;
 use std::process::ExitCode;
 
 pub use dump::Handover;
+pub use fork::children_cpu_us;
 pub use handlers::{blocks, handlers};
 pub use launch::{ENTER, SHIM, shim_environment, shim_variable};
 use model::{Ending, NotStarted, Outcome};

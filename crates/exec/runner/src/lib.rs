@@ -14,6 +14,7 @@ pub mod supervisor;
 pub mod bare;
 
 pub mod containment;
+mod guests;
 mod mask;
 pub mod spawn;
 pub mod user;

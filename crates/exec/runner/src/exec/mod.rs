@@ -23,6 +23,8 @@ use proto::supervisor::{Description, ExecOrder};
 use rustix::process::{Pid, PidfdFlags, Signal, kill_process_group, pidfd_open};
 pub(crate) use streams::{Input, Streams};
 
+use crate::guests::GuestBook;
+
 /// The hidden command that runs this process.
 pub const EXEC: &str = "__exec";
 /// How long a command has between SIGHUP and SIGKILL.
@@ -41,6 +43,8 @@ fn run() -> io::Result<Kind> {
     let ExecOrder { attempt, command } = read_frame(&mut daemon)?;
     let attempt = attempt.unwrap_or_default();
     let wanted = command.unwrap_or_default();
+    // If the attempt can still be joined afterwards, this is its book.
+    let book = GuestBook::open(&attempt.guest_book);
     join(&attempt)?;
 
     let mut command = command::new(&attempt, &wanted)?;
@@ -71,6 +75,7 @@ fn run() -> io::Result<Kind> {
     // Without a reader, the command is about to be hung up on.
     let _ = streams.copy(&pidfd_open(pid, PidfdFlags::empty())?, |kind| send(io::stdout(), kind));
     let status = child.wait()?;
+    let _ = book.and_then(|mut book| book.add(container::children_cpu_us()));
     let code = status.code().or(status.signal().map(|signal| 128 + signal)).unwrap_or(125);
     Ok(Kind::ExitCode(code.unsigned_abs()))
 }

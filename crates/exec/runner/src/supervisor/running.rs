@@ -14,6 +14,7 @@ use super::meter::Measured;
 use super::prepared_task::PreparedTask;
 use super::termination::Termination;
 use crate::containment::{ResourceGroup, Tree};
+use crate::guests::GuestBook;
 use crate::spawn::{AttemptStart, Pid};
 
 /// How long after the end of a main process its output files may be incomplete without a stall.
@@ -29,6 +30,8 @@ pub(super) struct RunningAttempt {
     pub(super) group: ResourceGroup,
     /// Present if it has limits that `group` does not enforce, and that are measured instead.
     pub(super) measured: Option<Measured>,
+    /// Present once a command may have been run inside of it.
+    pub(super) guests: Option<GuestBook>,
     pub(super) main_pid: Pid,
     /// Set once the main process has ended.
     pub(super) main_exit: Option<MainExit>,
@@ -100,6 +103,7 @@ impl RunningAttempt {
             tree,
             group,
             measured: None,
+            guests: None,
             main_pid,
             main_exit: None,
             ended_at: 0,

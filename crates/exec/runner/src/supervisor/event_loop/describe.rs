@@ -5,6 +5,7 @@ use proto::job::Secret;
 use proto::supervisor::{Credentials, Description, from_supervisor::Kind as Event};
 
 use super::EventLoop;
+use crate::guests::GuestBook;
 use crate::supervisor::held::State;
 use crate::supervisor::running::RunningAttempt;
 
@@ -20,6 +21,9 @@ impl EventLoop {
             running.tree.expect_guests();
             if let Some(measured) = &running.measured {
                 measured.expect_guests();
+            }
+            if running.guests.is_none() {
+                running.guests = GuestBook::new().ok();
             }
             description_of(running)
         } else {
@@ -57,5 +61,6 @@ fn description_of(running: &RunningAttempt) -> Description {
         port: running.task.port.as_ref().map_or(0, |port| port.number.into()),
         terminal: terminal.unwrap_or_default(),
         has_shim: running.container.is_some(),
+        guest_book: running.guests.as_ref().map(GuestBook::path).unwrap_or_default(),
     }
 }

@@ -302,12 +302,13 @@ impl EventLoop {
         };
         let used = if ran { reaped } else { None };
         let [read_bytes, written_bytes] = used.as_ref().map_or([0; 2], |used| used.io_bytes);
+        let guests_cpu_us = running.guests.and_then(|book| book.total_cpu_us().ok()).unwrap_or(0);
         let mut outcome = Outcome {
             ending: start_failure.map_or(seen, Ending::NotStarted),
             stopped: running.stopped,
             started_us: if ran { running.started_us } else { 0 },
             ended_us: clock::unix_us().max(running.started_us),
-            cpu_us: used.as_ref().map_or(0, |used| used.cpu_us),
+            cpu_us: used.as_ref().map_or(0, |used| used.cpu_us.saturating_add(guests_cpu_us)),
             memory_peak_bytes: used.as_ref().map_or(0, |used| used.memory_peak_bytes),
             output_bytes: running.output_bytes,
             output_truncated: truncated,

@@ -164,3 +164,18 @@ fn a_step_from_outside_shares_the_cpus_of_its_job() {
     site.out("touch go");
     holder.wait().unwrap();
 }
+
+#[test]
+fn the_cpu_time_of_a_step_from_outside_counts_for_its_job() {
+    let site = Site::new();
+    site.out("sbatch -Q --wrap 'mkfifo end; read word < end'");
+    site.until("ls end", "end\n");
+
+    // The kernel ends the loop after a second of CPU time.
+    site.sh("srun --jobid 1 sh -c 'ulimit -t 1; while :; do :; done'");
+    site.out("echo > end");
+    site.until("sacct -nXP -j 1 -o State", "COMPLETED\n");
+    let used = site.out("sacct -nXP -j 1 -o TotalCPU");
+    let seconds = used.trim().strip_prefix("00:").and_then(|rest| rest.parse::<f64>().ok());
+    assert!(seconds > Some(0.5), "{used}");
+}
