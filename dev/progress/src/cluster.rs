@@ -29,8 +29,8 @@ pub(crate) struct Cluster {
     pub(crate) in_advance: BTreeSet<Attempt>,
     /// The nodes on which starts in the shared directory hang.
     pub(crate) hanging: BTreeSet<NodeId>,
-    /// The attempts whose start has hung and was given up, each with the CPU time that its children had borrowed.
-    pub(crate) given_up: BTreeMap<Attempt, u64>,
+    /// The attempts that have ended without a start, each with the CPU time that its children had borrowed.
+    pub(crate) never_started: BTreeMap<Attempt, u64>,
     /// The nodes that may get work in advance now.
     pub(crate) prefetching: BTreeSet<NodeId>,
     /// What each node says about itself when it connects.
@@ -69,7 +69,7 @@ impl Cluster {
             withdrawn: BTreeSet::new(),
             in_advance: BTreeSet::new(),
             hanging: BTreeSet::new(),
-            given_up: BTreeMap::new(),
+            never_started: BTreeMap::new(),
             prefetching: BTreeSet::new(),
             hellos: BTreeMap::new(),
             expected: Vec::new(),
@@ -134,6 +134,11 @@ impl Cluster {
             }
             if let Event::Withdraw { attempts, .. } = event {
                 self.withdrawn.extend(attempts);
+            }
+            if let Event::AttemptEnded(ended) = event
+                && matches!(ended.outcome.ending, model::Ending::NotStarted(_))
+            {
+                self.never_started.entry(ended.attempt).or_default();
             }
         }
         self.events.append(&mut applied.events);

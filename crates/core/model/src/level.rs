@@ -190,7 +190,7 @@ levels! {
         /// A drain can be planned or concern one GPU, a task can run on a drained node, and a run of a registered
         /// job remembers the nodes that it was aimed at.
         MAINTENANCE,
-        /// Tasks stay away from a node that lacks their directory, and a start that hangs is no usage.
+        /// Tasks stay away from a node that lacks their directory, and an attempt that never starts is no usage.
         SHARED_DIRECTORIES,
         /// The limit of an array, and the runs that a run waits for, can be changed.
         UPDATED_RUNS,

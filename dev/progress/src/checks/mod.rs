@@ -97,7 +97,7 @@ impl Checks {
             query::sharing::usage(&cluster.view, &cluster.history, 0..now_ms, by, &anybody, now_ms);
         let told: f64 = usage.rows.iter().map(|row| row.cpu_hours_reserved * 3_600.0).sum();
         let charged = self.reserved_cpu_ms.iter();
-        let charged = charged.map(|(one, cpu_ms)| cluster.given_up.get(one).unwrap_or(cpu_ms));
+        let charged = charged.map(|(one, cpu_ms)| cluster.never_started.get(one).unwrap_or(cpu_ms));
         let counted = charged.sum::<u64>() as f64 / 1_000.0;
         if (told - counted).abs() < 0.01 {
             Ok(())

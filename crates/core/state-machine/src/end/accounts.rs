@@ -18,8 +18,10 @@ pub(super) fn occupancy(
     live: &ActiveAttempt,
     outcome: &Outcome,
 ) -> Occupancy {
-    let is_given_up = context.level >= level::SHARED_DIRECTORIES && outcome.is_unreachable();
-    if context.level < level::OCCUPANCY || is_given_up {
+    // A start may hang for minutes before it is given up or canceled, which is not its owner's doing.
+    let is_exempt = context.level >= level::SHARED_DIRECTORIES
+        && matches!(outcome.ending, Ending::NotStarted(_));
+    if context.level < level::OCCUPANCY || is_exempt {
         return Occupancy::default();
     }
 
