@@ -13,6 +13,7 @@ use crate::catalog::Catalog;
 use crate::deleted::DeletedRuns;
 use crate::eviction::Eviction;
 use crate::fact::RunHead;
+use crate::marks::Mark;
 use crate::merge::{Merge, MergeProgress};
 use crate::needed::{Needed, index_sources};
 use crate::part::{Part, Summary};
@@ -290,6 +291,7 @@ impl Maintenance {
             runs.insert(head.run.0);
         }
         self.deleted.add(&runs)?;
+        note_deleted(catalog, heads);
         self.merge_after = None; // Deleted runs make space for a merge.
         self.has_stale_summaries = true;
         let all = Arc::new(self.deleted.runs.clone());
@@ -307,6 +309,16 @@ impl Maintenance {
             dead
         };
         Ok(parts.iter().map(dead).sum())
+    }
+}
+
+/// Raises [`Mark::DELETED_UNTIL`]. A failure must not end a deletion, which may be what frees a full disk.
+fn note_deleted(catalog: &Catalog, heads: &[RunHead]) {
+    let latest_ms = heads.iter().map(|head| head.ended_ms).max().unwrap_or(0);
+    if latest_ms > Mark::DELETED_UNTIL.read(&catalog.dir)
+        && let Err(error) = Mark::DELETED_UNTIL.write(&catalog.dir, latest_ms)
+    {
+        tracing::warn!(%error, "cannot note until when runs have been deleted");
     }
 }
 

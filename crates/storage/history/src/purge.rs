@@ -8,10 +8,11 @@ use crate::block::{Heads, Key};
 use crate::error::failed;
 use crate::fact::RunHead;
 use crate::filter::RunFilter;
+use crate::marks::Mark;
 use crate::needed::{Need, index_sources};
 use crate::part::Summary;
 use crate::scan::{Scan, ScanFilter, ScanItem};
-use crate::{Error, History, purge_mark};
+use crate::{Error, History};
 
 /// What a purge has deleted, or would delete.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -119,7 +120,7 @@ impl History {
             && purged.kept > 0
             && let Some(index) = purge.entry
         {
-            purge_mark::write(dir, index).map_err(failed(dir))?;
+            Mark::PURGED.write(dir, index).map_err(failed(dir))?;
         }
         Ok(more)
     }

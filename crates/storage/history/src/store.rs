@@ -18,10 +18,10 @@ use crate::incoming::adopt_incoming;
 use crate::ledger::TickFilter;
 use crate::log::{Log, LogPage, Position, Record, RecordsAfter};
 use crate::maintain::Maintenance;
+use crate::marks::Mark;
 use crate::memory;
 use crate::needed::{Needed, NeededRuns};
 use crate::part::{Flushes, Writer};
-use crate::purge_mark;
 use crate::retention::Settings;
 use crate::{Error, OpenError};
 
@@ -71,7 +71,7 @@ impl History {
             ledger: ledger.map_err(open_failed("open the ledger in", dir))?,
             copy_pending: AtomicBool::new(false),
             needed: Needed::default(),
-            purged_through: purge_mark::read(dir),
+            purged_through: Mark::PURGED.read(dir),
         })
     }
 
@@ -244,6 +244,25 @@ impl History {
         limit: usize,
     ) -> LogPage<Change> {
         self.audit.page(filter, before, limit)
+    }
+
+    /// Whether runs that ended at `since_ms` or later are known to be missing: because they have been
+    /// deleted, a restore has left them behind, or this node lacks files of another.
+    pub fn has_gaps_since(&self, since_ms: u64) -> bool {
+        let deleted_until_ms = Mark::DELETED_UNTIL.read(&self.catalog.dir);
+        deleted_until_ms > since_ms
+            || self.is_copy_pending()
+            || self.is_incomplete()
+            || self.is_restored_since(since_ms)
+    }
+
+    fn is_restored_since(&self, since_ms: u64) -> bool {
+        let restores = ChangeFilter { since_ms, actor: None, action: Some("restore".to_owned()) };
+        let mut page = self.changes(&restores, None, 1);
+        while page.records.is_empty() && page.next.is_some() {
+            page = self.changes(&restores, page.next, 1);
+        }
+        !page.records.is_empty()
     }
 
     /// At most `limit` matching entries of the ledger before this position, latest first.

@@ -50,7 +50,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let report = answer.map_err(|status| client.failure("sum up the usage", &status))?.into_inner();
     if !report.is_complete {
         out::note(
-            "the report is incomplete: there are more than 10,000 rows, or some records are damaged",
+            "the report is incomplete: runs of this period have expired, were purged, are damaged or were lost in a restore, or there are more than 10,000 rows",
         );
     }
     if args.json { out::json(&json::UsageReport::from(&report)) } else { out::data(page(report)) }

@@ -110,6 +110,7 @@ fn a_restored_cluster_continues_from_the_snapshot() {
     assert_eq!(again.windlass(&["ps", "--json", "-a"]).json()["runs"][0]["run"], 1001);
     let audit = done(again.windlass(&["audit"]));
     assert!(audit.contains("restore") && audit.contains("fire"), "{audit}");
+    assert_eq!(again.windlass(&["usage", "--json"]).json()["is_complete"], false);
     let late = again.windlass(&["events", "--after", &index.to_string()]);
     refused(&late, &["no longer kept"]);
 }

@@ -239,7 +239,8 @@ pub fn usage(
     let mut rows: Vec<UsageRow> = rows.map(|(name, row)| UsageRow { name, ..row }).collect();
     rows.iter_mut().for_each(raise_to_zero);
     rows.sort_by(|one, other| other.cpu_hours_reserved.total_cmp(&one.cpu_hours_reserved));
-    let is_complete = damaged == 0 && rows.len() <= ROWS_MAX;
+    let is_complete =
+        damaged == 0 && rows.len() <= ROWS_MAX && !history.has_gaps_since(period.start);
     rows.truncate(ROWS_MAX);
     UsageReport {
         since_ms: period.start,

@@ -62,6 +62,20 @@ fn a_run_expires_when_it_is_old_and_enough_later_ones_exist() {
 }
 
 #[test]
+fn a_period_has_gaps_if_one_of_its_runs_has_expired() {
+    let dir = tempfile::tempdir().unwrap();
+    let history = with(dir.path(), |settings| settings.retention = keep(5, 0));
+    daily(&history, 20);
+    assert!(!history.has_gaps_since(0));
+
+    maintain(&history, NOW_MS + 1000);
+    drop(history);
+    let history = open(dir.path());
+    assert!(history.has_gaps_since(NOW_MS - 5 * DAY_MS - 1));
+    assert!(!history.has_gaps_since(NOW_MS - 5 * DAY_MS + 1));
+}
+
+#[test]
 fn retention_depends_on_result_namespace_and_job() {
     let dir = tempfile::tempdir().unwrap();
     let history = with(dir.path(), |settings| {

@@ -118,7 +118,7 @@ fn reports(history: &History, seed: u64) -> Vec<UsageRow> {
             &model::Observer::default(),
             NOW_MS,
         );
-        assert!(report.is_complete);
+        assert_eq!(report.is_complete, !history.has_gaps_since(since_ms));
         report.rows.sort_by(|one, other| one.name.cmp(&other.name));
         rows.extend(report.rows);
     }
