@@ -116,6 +116,12 @@ impl<'a> Request<'a> {
                 .is_some_and(|run| run.spec.tasks[self.position as usize].reboots())
     }
 
+    /// Whether the task's elements also get the idle GPUs of their nodes, after their placement.
+    pub(crate) fn takes_idle_gpus(&self, state: &State) -> bool {
+        let run = state.run(self.run);
+        run.is_some_and(|run| run.spec.tasks[self.position as usize].takes_idle_gpus())
+    }
+
     pub(crate) fn gpu_milli(&self) -> u64 {
         self.demand.counted().get(gpus::NAME)
     }

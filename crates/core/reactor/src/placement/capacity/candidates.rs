@@ -186,8 +186,11 @@ impl<'a> Candidates<'a> {
         if count == 0 || request.mode == ReservationMode::Ignore {
             return count;
         }
-        // A reboot takes the whole node, so attempts would have been stopped in vain.
-        if reserved.is_promise && request.reboots(self.state) {
+        // A reboot takes the whole node, and an exclusive task its idle GPUs, so attempts would
+        // have been stopped in vain.
+        if reserved.is_promise
+            && (request.reboots(self.state) || request.takes_idle_gpus(self.state))
+        {
             return 0;
         }
         if request.mode == ReservationMode::Avoid

@@ -212,3 +212,18 @@ fn nothing_is_preempted_for_a_gpu_that_an_exclusive_task_is_about_to_get() {
     assert_eq!(world.place(), [first]);
     assert_eq!((held(&world, first), world.stopping()), (vec![1], vec![]));
 }
+
+#[test]
+fn an_exclusive_task_takes_no_gpu_that_a_preemption_counts_on() {
+    let mut world = nodes(&[2]);
+    let victim = TaskSpec { priority: 20, preemptible: true, ..with_gpus(1, task(1)) };
+    let victim = world.submit("cy", victim);
+    world.place();
+    world.pass(3600);
+
+    let urgent = world.submit("bob", TaskSpec { priority: 80, ..with_gpus(2, task(1)) });
+    let later = world.submit("ann", exclusive(2));
+    assert_eq!((world.place(), world.stopping()), (vec![], vec![victim]));
+    world.stop_all();
+    assert_eq!(world.place(), [urgent, later]);
+}
