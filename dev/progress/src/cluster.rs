@@ -29,8 +29,10 @@ pub(crate) struct Cluster {
     pub(crate) in_advance: BTreeSet<Attempt>,
     /// The nodes on which starts in the shared directory hang.
     pub(crate) hanging: BTreeSet<NodeId>,
-    /// The attempts that have ended without a start, each with the CPU time that its children had borrowed.
-    pub(crate) never_started: BTreeMap<Attempt, u64>,
+    /// The attempts that have ended without a start.
+    pub(crate) never_started: BTreeSet<Attempt>,
+    /// The loans whose lender has ended before the borrower, which then pays for them.
+    pub(crate) inherited_loans: Vec<Loan>,
     /// The nodes that may get work in advance now.
     pub(crate) prefetching: BTreeSet<NodeId>,
     /// What each node says about itself when it connects.
@@ -56,6 +58,14 @@ pub(crate) fn apply(state: &mut State, time_ms: u64, kind: Kind) -> state_machin
     state.apply(state.applied() + 1, (0, 0), &batch)
 }
 
+/// CPUs that a child has borrowed.
+pub(crate) struct Loan {
+    pub(crate) lender: Attempt,
+    pub(crate) borrower: Attempt,
+    /// For how much CPU time, in milliseconds.
+    pub(crate) cpu_ms: u64,
+}
+
 impl Cluster {
     pub(crate) fn new(trace: bool) -> Cluster {
         let directory = tempfile::tempdir().expect("there is a temporary directory");
@@ -69,7 +79,8 @@ impl Cluster {
             withdrawn: BTreeSet::new(),
             in_advance: BTreeSet::new(),
             hanging: BTreeSet::new(),
-            never_started: BTreeMap::new(),
+            never_started: BTreeSet::new(),
+            inherited_loans: Vec::new(),
             prefetching: BTreeSet::new(),
             hellos: BTreeMap::new(),
             expected: Vec::new(),
@@ -118,6 +129,7 @@ impl Cluster {
             self.trace(|| line);
         }
         self.note_in_advance(&kind);
+        let mut loans = self.loans();
         let mut applied = apply(&mut self.view.state, self.now_ms, kind);
         match &applied.answers[0] {
             Answer::Refused(refusal) => self.trace(|| format!("{name} is refused: {refusal:?}")),
@@ -135,10 +147,13 @@ impl Cluster {
             if let Event::Withdraw { attempts, .. } = event {
                 self.withdrawn.extend(attempts);
             }
-            if let Event::AttemptEnded(ended) = event
-                && matches!(ended.outcome.ending, model::Ending::NotStarted(_))
-            {
-                self.never_started.entry(ended.attempt).or_default();
+            if let Event::AttemptEnded(ended) = event {
+                if matches!(ended.outcome.ending, model::Ending::NotStarted(_)) {
+                    self.never_started.insert(ended.attempt);
+                }
+                loans.retain(|loan| loan.borrower != ended.attempt);
+                self.inherited_loans
+                    .extend(loans.extract_if(.., |loan| loan.lender == ended.attempt));
             }
         }
         self.events.append(&mut applied.events);
@@ -288,6 +303,22 @@ impl Cluster {
         let live = run.tasks[at.task as usize].live.get(&at.ordinal)?.clone();
         let attempt = run.attempt(at.run, at.task, at.ordinal, live.number);
         Some(Placed { at, run, attempt, live })
+    }
+
+    fn loans(&self) -> Vec<Loan> {
+        let mut loans = Vec::new();
+        for node in self.state().nodes().values().filter(|node| !node.borrowers.is_empty()) {
+            let attempt = |seq| Some(self.find(node.id, seq)?.attempt);
+            loans.extend(node.assigned.iter().filter_map(|(seq, at)| {
+                let loan = at.loan?;
+                Some(Loan {
+                    lender: attempt(loan.lender)?,
+                    borrower: attempt(*seq)?,
+                    cpu_ms: loan.cpu_milli * (self.now_ms - loan.since_ms) / 1_000,
+                })
+            }));
+        }
+        loans
     }
 
     fn note_in_advance(&mut self, command: &Kind) {

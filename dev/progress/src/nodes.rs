@@ -31,13 +31,6 @@ fn start_hangs(cluster: &Cluster, placed: &Placed) -> bool {
     needs_directory && cluster.hanging.contains(&placed.live.node) && !placed.at.prefetched
 }
 
-/// What the children of an attempt have borrowed from it so far. They pay for that themselves if it never starts.
-fn lent_cpu_ms(cluster: &Cluster, node: NodeId, seq: u64) -> u64 {
-    let assigned = cluster.state().node(node).into_iter().flat_map(|node| node.assigned.values());
-    let loans = assigned.filter_map(|at| at.loan).filter(|loan| loan.lender == seq);
-    loans.map(|loan| loan.cpu_milli * (cluster.now_ms - loan.since_ms) / SECOND).sum()
-}
-
 /// Lets the nodes on which a start has hung for a while report the shared directory.
 fn notice_hangs(cluster: &mut Cluster) {
     let need = shared_directory().to_string();
@@ -101,10 +94,6 @@ impl<'a> Nodes<'a> {
             let is_out_of_memory = outcome.exceeded_memory();
             if outcome.is_unreachable() {
                 cluster.note("starts that were given up");
-            }
-            if matches!(outcome.ending, Ending::NotStarted(_)) {
-                let lent_cpu_ms = lent_cpu_ms(cluster, node, seq);
-                cluster.never_started.insert(attempt, lent_cpu_ms);
             }
             let before = cluster.events.len();
             let end = AttemptEnd { attempt: Some(attempt.into()), outcome: Some(outcome.into()) };

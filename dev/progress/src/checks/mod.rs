@@ -89,6 +89,18 @@ impl Checks {
         self.starts.is_settled(cluster, programs, last)
     }
 
+    /// The CPU time that has been reserved, without that of attempts which never started.
+    fn charged_cpu_ms(&self, cluster: &Cluster) -> i64 {
+        let share = |attempt: &Attempt, cpu_ms: u64| {
+            if cluster.never_started.contains(attempt) { 0 } else { cpu_ms.cast_signed() }
+        };
+        let reserved = self.reserved_cpu_ms.iter().map(|(attempt, cpu_ms)| share(attempt, *cpu_ms));
+        let loans = cluster.inherited_loans.iter();
+        let moved =
+            loans.map(|loan| share(&loan.borrower, loan.cpu_ms) - share(&loan.lender, loan.cpu_ms));
+        reserved.chain(moved).sum()
+    }
+
     pub(crate) fn check_usage(&self, cluster: &Cluster) -> Result<(), Fault> {
         let by = query::sharing::GroupBy::Owner;
         let now_ms = cluster.now_ms;
@@ -96,9 +108,7 @@ impl Checks {
         let usage =
             query::sharing::usage(&cluster.view, &cluster.history, 0..now_ms, by, &anybody, now_ms);
         let told: f64 = usage.rows.iter().map(|row| row.cpu_hours_reserved * 3_600.0).sum();
-        let charged = self.reserved_cpu_ms.iter();
-        let charged = charged.map(|(one, cpu_ms)| cluster.never_started.get(one).unwrap_or(cpu_ms));
-        let counted = charged.sum::<u64>() as f64 / 1_000.0;
+        let counted = self.charged_cpu_ms(cluster) as f64 / 1_000.0;
         if (told - counted).abs() < 0.01 {
             Ok(())
         } else {

@@ -169,7 +169,7 @@ pub(super) fn check(cluster: &mut Cluster, need: &Need) -> Result<(), Fault> {
     let before = kept_nodes(cluster.state(), &input);
     let is_kept_anew = kept_nodes(&state, &input)
         .iter()
-        .any(|kept| kept.run != need.id && !before.iter().any(|old| old.covers(kept)));
+        .any(|kept| !need.is_of(kept.task) && !before.iter().any(|old| old.covers(kept)));
     let preempts = !plan(&state, &input).preempted.is_empty();
     let moves = is_kept_anew || preempts || starts(&input, state.clone(), |_| true);
 
@@ -188,9 +188,9 @@ pub(super) fn check(cluster: &mut Cluster, need: &Need) -> Result<(), Fault> {
     }
 }
 
-/// Nodes that a plan keeps for a run.
+/// Nodes that a plan keeps for a task.
 struct Kept {
-    run: RunId,
+    task: (RunId, u32),
     nodes: Vec<NodeId>,
     /// Until this time, short tasks may still use them.
     from_ms: u64,
@@ -199,7 +199,7 @@ struct Kept {
 impl Kept {
     /// Whether `other` leaves to other tasks all that this does.
     fn covers(&self, other: &Kept) -> bool {
-        self.run == other.run && self.nodes == other.nodes && self.from_ms <= other.from_ms
+        self.task == other.task && self.nodes == other.nodes && self.from_ms <= other.from_ms
     }
 }
 
@@ -207,7 +207,7 @@ impl Kept {
 fn kept_nodes(state: &State, input: &PlacementInput) -> Vec<Kept> {
     let expected = plan(state, input).expected.into_iter();
     let mut kept = Vec::from_iter(expected.map(|one| Kept {
-        run: one.task.0,
+        task: one.task,
         nodes: one.nodes,
         from_ms: one.at_ms,
     }));
@@ -225,7 +225,7 @@ fn kept_nodes(state: &State, input: &PlacementInput) -> Vec<Kept> {
             && is_gang(task)
             && explained.expected.iter().all(|one| one.task != task)
         {
-            kept.push(Kept { run: task.0, nodes, from_ms: 0 });
+            kept.push(Kept { task, nodes, from_ms: 0 });
         }
     }
     kept
