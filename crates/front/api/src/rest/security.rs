@@ -38,6 +38,11 @@ pub(super) async fn create(
     body: Body<CreateToken>,
 ) -> Result<Response, Problem> {
     let token = body.validated()?;
+    if token.lasts_ms == Some(0) {
+        let problem = "must be above 0; leave it out for a token that never expires";
+        return Err(Problem::request_faults(vec![model::job::Fault::new("lasts_ms", problem)]));
+    }
+
     let request = api::CreateTokenRequest {
         name: token.name,
         role: token.role,

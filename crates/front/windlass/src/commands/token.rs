@@ -59,7 +59,7 @@ struct CreateArgs {
     #[arg(add = clap_complete::ArgValueCandidates::new(crate::complete::roles))]
     role: Role,
     /// Expire after TIME: `12h`, `90d` (default: never)
-    #[arg(long, value_name = "TIME", value_parser = model::text::parse_duration_ms)]
+    #[arg(long, value_name = "TIME", value_parser = lifetime)]
     expires: Option<u64>,
     /// Owner of the runs submitted with it (default: its name)
     #[arg(long, value_name = "USER", default_value = "", hide_default_value = true)]
@@ -301,6 +301,16 @@ fn table(tokens: &[Token], now_ms: u64) -> String {
     };
     table.insert_column(3, "ONLY", tokens.iter().map(only).collect());
     table.render()
+}
+
+/// In a request, 0 stands for a token that never expires.
+fn lifetime(text: &str) -> Result<u64, String> {
+    match model::text::parse_duration_ms(text) {
+        Ok(0) => {
+            Err("must be above 0; leave the flag out for a token that never expires".to_owned())
+        }
+        parsed => parsed.map_err(|invalid| invalid.to_string()),
+    }
 }
 
 pub(super) fn details(text: &str) -> Result<Details, &'static str> {

@@ -39,6 +39,7 @@ impl Service {
         let cause = caller.cause(&actor, reason)?;
         let narrowing = narrowing(role, &jobs, &details, allow_exec, &run_as)?;
         require_rights(caller, &run_as, allow_exec)?;
+        self.require_jobs(&narrowing.jobs).await?;
 
         let new = NewToken { name, role, owner, run_as, allow_exec, lasts_ms, narrowing };
         let (text, token) = self.handle_for(caller).tokens().create(new, cause).await?;
@@ -46,7 +47,7 @@ impl Service {
         let privileged = privileged_user(&token.run_as).filter(|_| role >= Role::Submitter);
         let warns_of_root = privileged.is_some();
         let warning = if !token.jobs.is_empty() {
-            self.missing_jobs(&token.jobs)
+            None
         } else if let Some(user) = privileged {
             Some(format!(
                 "anyone who has this token has full control of the nodes: jobs run as {user} with it"
@@ -62,6 +63,18 @@ impl Service {
             warning: warning.unwrap_or_default(),
             warns_of_root,
         })
+    }
+
+    /// Refuses jobs that are not registered: whoever takes such a name later would decide what the token starts.
+    async fn require_jobs(&self, jobs: &[JobId]) -> Result<(), Refused> {
+        let view = self.handle.state().view().await?;
+        match jobs.iter().find(|id| view.state.jobs().get(id).is_none()) {
+            Some(id) => Err(Refused::Invalid(Hinted::new(
+                format!("jobs: there is no job `{id}`"),
+                "register it first with `windlass apply`; `windlass job ls` lists the jobs",
+            ))),
+            None => Ok(()),
+        }
     }
 
     /// A warning if one of these jobs is not registered.

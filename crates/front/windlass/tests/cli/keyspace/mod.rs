@@ -79,6 +79,7 @@ fn only_a_valid_token_reads_and_a_watch_ends_with_it() {
         refused(Etcdctl::with(&node, None).run(line), "the token is missing");
         refused(Etcdctl::with(&node, Some("wrong")).run(line), "authentication failed");
     }
+    crate::jobs::apply(&node, "{name: a, tasks: [{script: 'true'}]}");
     for flags in ["own --role viewer --details own", "one --role submitter --job a"] {
         let narrowed = windlass(&node, &format!("token create {flags}"));
         refused(

@@ -114,13 +114,11 @@ fn a_narrowing_that_does_not_fit_is_refused() {
         ("--role viewer --job a", "needs the role submitter"),
         ("--role submitter --job a --allow-exec", "allow_exec"),
         ("--role submitter --job a --run-as nobody", "their own users"),
+        ("--role submitter --job a", "there is no job `a`"),
+        ("--role viewer --expires 0", "must be above 0"),
     ] {
         refused(node.windlass(&words(&format!("token create t {flags}"), "")), why);
     }
-    assert!(
-        said(node.windlass(&words("token create t --role submitter --job a", "")))
-            .contains("no job `a` yet")
-    );
 }
 
 #[test]
