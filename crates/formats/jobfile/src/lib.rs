@@ -20,6 +20,7 @@ mod defaults;
 mod env_file;
 mod example;
 mod faults;
+mod forgotten_unit;
 mod forms;
 mod locate;
 mod placeholders;
@@ -32,6 +33,7 @@ mod zone;
 
 mod options;
 
+pub use forgotten_unit::{UNIT_HINT, forgotten_unit};
 pub use options::Options;
 pub use read::{first_unset, locate, read, read_while, read_with_files};
 pub use schema::schema;

@@ -216,6 +216,10 @@ impl From<&api::TickStatus> for TickRecord {
 pub struct RunSchedule {
     /// Runs it even if another run of the schedule has not ended.
     pub force: bool,
+    /// If a tick has been requested at this time of the node's clock or later, the response is about that tick, and
+    /// no other starts. To repeat a request whose response was lost, give the time at which it was first sent.
+    #[schema(format = "date-time")]
+    pub unless_since: Option<String>,
     /// A human-readable reason.
     #[schema(max_length = 1000)]
     pub reason: Option<String>,

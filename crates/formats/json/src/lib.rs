@@ -15,6 +15,7 @@ mod alert;
 mod answer;
 mod audit;
 mod checkpoint;
+mod choices;
 mod cluster;
 mod container;
 mod dependencies;
@@ -43,6 +44,7 @@ mod node_selection;
 mod output;
 mod over_time;
 mod page;
+mod pipeline;
 mod placement;
 mod pool;
 mod process;
@@ -77,6 +79,7 @@ pub use alert::{AlertSettings, MailOauth, MailServer, SetMailServer, SetReceiver
 pub use answer::{Purged, ServerVersion, Version, Versions};
 pub use audit::{Audit, AuditPage};
 pub use checkpoint::{Checkpoint, Move};
+pub use choices::{AuditFilters, RunActions};
 pub use cluster::ClusterSnapshot;
 pub use container::{Container, PinnedImage, Pull};
 pub use dependencies::{After, Approval, NamedApproval, NotBefore, Rule};
@@ -114,6 +117,7 @@ pub use page::{
     Cancel, Cluster, Down, GoingDown, List, Purge, Rerun, RunDetail, RunList, TaskList, TaskOfRun,
     Waited,
 };
+pub use pipeline::{Pipeline, PipelineDay, PipelineSchedule};
 pub use placement::{By, Placement, Policy, WhenFull};
 pub use pool::{AddPool, Pool, PoolSettings, Pools, ProviderEc2, ProviderProgram, RemovePool};
 pub use process::{Process, Slurm, SoftAndHard, Ulimit};

@@ -10,6 +10,7 @@
 )]
 
 pub mod access;
+pub mod actions;
 pub mod activity;
 pub mod alerts;
 mod awaited;
@@ -73,7 +74,7 @@ pub use output_reader::{Chunk, Pattern, Streams};
 pub use peer::token::LIFE as JOIN_TOKEN_LIFE;
 pub use query::{self, View, events};
 pub use snapshots::SnapshotStream;
-pub use state_machine::Token;
+pub use state_machine::{Action, Token};
 pub use submit::Submitted;
 pub use tokens::{NewToken, TokenText};
 pub use uploads::ListUpload;

@@ -74,7 +74,11 @@ impl RunControl<'_> {
 }
 
 /// How many of the selected elements are placed, and those that can move.
-fn movable(run: &Run, selected: &Elements, to: Option<NodeId>) -> Result<(u64, Elements), Refused> {
+pub(crate) fn movable(
+    run: &Run,
+    selected: &Elements,
+    to: Option<NodeId>,
+) -> Result<(u64, Elements), Refused> {
     let has_checkpoints = |task: TaskPosition| run.spec.tasks[task as usize].checkpoint.is_some();
     if !selected.iter().any(|(task, _)| has_checkpoints(*task)) {
         let why = Hinted::new(

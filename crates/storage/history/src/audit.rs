@@ -27,7 +27,7 @@ pub struct Change {
 pub struct ChangeFilter {
     /// Made at this time or later, Unix milliseconds.
     pub since_ms: u64,
-    /// By this actor.
+    /// By this actor. A name without a kind, such as `ci`, also matches `token:ci` and `user:ci`.
     pub actor: Option<String>,
     /// Of this kind.
     pub action: Option<String>,
@@ -85,12 +85,14 @@ impl Filter<Change> for ChangeFilter {
     }
 
     fn key(&self) -> Option<&str> {
-        self.actor.as_deref()
+        self.actor.as_deref().filter(|actor| actor.contains(':'))
     }
 
     fn matches(&self, change: &Change) -> bool {
-        let is =
-            |wanted: &Option<String>, has: &String| wanted.as_ref().is_none_or(|one| one == has);
-        is(&self.actor, &change.actor) && is(&self.action, &change.action)
+        let name = change.actor.split_once(':').map(|(_, name)| name);
+        let is_actor =
+            |wanted: &str| wanted == change.actor || (self.key().is_none() && Some(wanted) == name);
+        self.actor.as_deref().is_none_or(is_actor)
+            && self.action.as_ref().is_none_or(|wanted| *wanted == change.action)
     }
 }

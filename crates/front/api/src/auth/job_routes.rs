@@ -32,9 +32,10 @@ const GRPC: [&str; 21] = [
     "Exec/Exec",
 ];
 
-const GET: [&str; 29] = [
+const GET: [&str; 30] = [
     "/v1/runs",
     "/v1/runs/{id}",
+    "/v1/runs/{id}/actions",
     "/v1/runs/{id}/elements",
     "/v1/runs/{id}/tasks",
     "/v1/runs/{id}/tasks/{task}/elements/{index}",

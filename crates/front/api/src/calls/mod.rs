@@ -69,6 +69,16 @@ impl Service {
         Ok(submit_response(submitted))
     }
 
+    /// Makes a job the caller's, and refuses it as [`Self::submit_spec`] would. It submits nothing.
+    pub(crate) async fn check_spec(
+        &self,
+        caller: &Caller,
+        job: &mut JobSpec,
+    ) -> Result<(), Refused> {
+        self.admit(caller, job).await?;
+        self.handle.submissions().check(job).await
+    }
+
     /// Makes a job the caller's, if the caller may submit it.
     async fn admit(&self, caller: &Caller, job: &mut JobSpec) -> Result<(), Refused> {
         caller.require_submitter_or_task("submit a job")?;

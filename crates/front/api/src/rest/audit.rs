@@ -1,6 +1,6 @@
 //! The audit: the list of changes, and a stream of new ones.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::convert::Infallible;
 
 use axum::Json;
@@ -10,9 +10,9 @@ use axum::response::{IntoResponse, Response};
 use futures::Stream;
 use futures::stream::unfold;
 use http::{HeaderMap, Uri};
-use json::{AuditPage, Change};
+use json::{AuditFilters, AuditPage, Change};
 use node_services::ChangeStream;
-use node_services::Refused;
+use node_services::{Action, Refused};
 use proto::api;
 use serde::Deserialize;
 use utoipa::IntoParams;
@@ -27,6 +27,9 @@ use crate::auth::caller::Caller;
 use crate::calls::access::audit::batch_to_message;
 use crate::reply::problem::Problem;
 
+/// The actors of this many changes are offered as filters.
+const CHANGES_FOR_ACTORS: u32 = 10_000;
+
 /// Filters for the changes. A change must match all that are given.
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[serde(default, deny_unknown_fields)]
@@ -34,7 +37,7 @@ use crate::reply::problem::Problem;
 pub(super) struct ListChanges {
     /// Only changes that were made at this time or later.
     since: Option<String>,
-    /// Only changes by this actor.
+    /// Only changes by this actor, such as `token:ci`. `ci` stands for any actor with that name.
     actor: Option<String>,
     /// Only changes of this kind, such as `cancel`.
     action: Option<String>,
@@ -70,12 +73,26 @@ pub(super) async fn list(
     Ok((headers, Json(page)).into_response())
 }
 
+/// List values for the filters of the audit log
+#[utoipa::path(get, path = "/v1/audit/filters", tag = "security", operation_id = "list_audit_filters",
+    responses((status = 200, description = "The values", body = AuditFilters)))]
+pub(super) async fn filters(
+    State(rest): State<Rest>,
+    caller: Caller,
+) -> Result<Json<AuditFilters>, Problem> {
+    let request = api::AuditRequest { limit: CHANGES_FOR_ACTORS, ..Default::default() };
+    let changes = rest.service.audit(&caller, request).await?.changes;
+    let actors = BTreeSet::from_iter(changes.into_iter().map(|change| change.actor));
+    let actions = BTreeSet::from_iter(Action::ALL.iter().map(Action::to_string));
+    Ok(Json(AuditFilters { actors: Vec::from_iter(actors), actions: Vec::from_iter(actions) }))
+}
+
 /// Filters for the changes. A change must match all that are given.
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[serde(default, deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(super) struct WatchChanges {
-    /// Only changes by this actor.
+    /// Only changes by this actor, such as `token:ci`. `ci` stands for any actor with that name.
     actor: Option<String>,
     /// Only changes of this kind, such as `cancel`.
     action: Option<String>,

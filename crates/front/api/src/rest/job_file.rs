@@ -8,6 +8,7 @@ use json::Plan;
 use model::job::Fault;
 use model::job::limits::JOB_BYTES_MAX;
 use model::{JobDefinition, JobSpec, Role};
+use node_services::Refused;
 use node_services::query::jobs::task_nodes;
 use system::blocking::in_place;
 use system::now_ms;
@@ -45,11 +46,32 @@ pub(super) async fn read(
     Ok((definition, text))
 }
 
-/// The job of a file, with the defaults of its parameters and without its schedules.
-pub(super) async fn job(caller: &Caller, request: Request) -> Result<JobSpec, Problem> {
+/// The job of a file, with the defaults of its parameters and without its schedules. Also returns its text.
+pub(super) async fn job(caller: &Caller, request: Request) -> Result<(JobSpec, Arc<str>), Problem> {
     let (definition, text) = read(caller, request, false).await?;
     let moment = timetable::moment(&definition, now_ms());
-    in_place(|| definition.into_instance(&[], moment)).map_err(|faults| in_file(&text, &faults))
+    let job = in_place(|| definition.into_instance(&[], moment));
+    let job = job.map_err(|faults| in_file(&text, &faults))?;
+    match forgotten_unit(&job) {
+        Some(fault) => Err(in_file(&text, &[fault])),
+        None => Ok((job, text)),
+    }
+}
+
+fn forgotten_unit(job: &JobSpec) -> Option<Fault> {
+    job.tasks.iter().enumerate().find_map(|(at, task)| {
+        let why = jobfile::forgotten_unit(task.resources.memory_bytes)?;
+        let field = format!("{}.resources.memory_bytes", job.task_field(at));
+        Some(Fault::new(&field, &format!("{why}; {}", jobfile::UNIT_HINT)))
+    })
+}
+
+/// The problem for a refusal of the job of this text. It names the fields as the text does.
+pub(super) fn refusal(text: &str, refused: Refused) -> Problem {
+    match refused {
+        Refused::InvalidJob(faults) => in_file(text, &faults),
+        other => other.into(),
+    }
 }
 
 /// The problem for faults of the definition that was read from this text.
@@ -88,16 +110,19 @@ fn place(fault: &document::Fault) -> Option<(u32, u32)> {
 
 /// Check a job file, and show where its tasks could run
 ///
-/// Changes nothing. The file needs no name.
+/// Changes nothing, and refuses a job that could not be submitted. The file needs no name.
 #[utoipa::path(post, path = "/v1/plan", tag = "jobs", operation_id = "plan_job",
     request_body(description = "A job file", content((Object = "application/json"), (Object = "application/yaml"))),
-    responses((status = 200, description = "The nodes for each task", body = Plan)))]
+    responses((status = 200, description = "The nodes for each task", body = Plan),
+        (status = 409, description = "The quota of its owner does not allow it", body = super::Problem, content_type = "application/problem+json")))]
 pub(super) async fn plan(
     State(rest): State<Rest>,
     caller: Caller,
     request: Request,
 ) -> Result<Json<Plan>, Problem> {
-    let job = job(&caller, request).await?;
+    let (mut job, text) = job(&caller, request).await?;
+    rest.service.check_spec(&caller, &mut job).await.map_err(|refused| refusal(&text, refused))?;
+
     let runs = rest.service.handle.runs();
     let tasks = runs.read(|view, _| {
         Ok(task_nodes(view, system::now_ms(), &job).iter().map(Into::into).collect())

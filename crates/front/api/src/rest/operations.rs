@@ -11,7 +11,7 @@ use utoipa::OpenApi;
 use utoipa::openapi::HttpMethod;
 
 use super::state::Rest;
-use super::summary::{changes, cluster, job, preview, run};
+use super::summary::{actions, changes, cluster, job, pipeline, preview, run};
 use super::{
     access, alerts, audit, elements, events, files, graph, hold, job_file, jobs, lists, locks,
     logins, members, moves, nodes, output, pools, port, retention, runs, schedules, secrets,
@@ -70,9 +70,10 @@ operations! {
     /// The operations that respond with JSON.
     WithJson {
         access::get, access::change_rule, access::set_provider, access::whoami,
+        actions::get,
         alerts::list, alerts::test, alerts::settings, alerts::set_receiver,
         alerts::remove_receiver, alerts::set_mail_server,
-        audit::list,
+        audit::list, audit::filters,
         cluster::overview, cluster::queue, cluster::search, cluster::usage,
         elements::find, elements::list, elements::tasks, elements::get,
         events::why,
@@ -93,6 +94,7 @@ operations! {
         nodes::list, nodes::add, nodes::get, nodes::elements, nodes::drain, nodes::resume,
         nodes::plan_drain, nodes::drain_gpu, nodes::resume_gpu,
         nodes::remove, nodes::down, nodes::cluster, nodes::authority, nodes::version,
+        pipeline::get,
         pools::list, pools::add, pools::remove,
         preview::get,
         run::map, run::timeline, run::reruns, run::output_end, run::origins,

@@ -119,7 +119,14 @@ pub(super) async fn run(
     Path(schedule): Path<String>,
     body: Body<RunSchedule>,
 ) -> Result<Json<RequestedTick>, Problem> {
-    let RunSchedule { force, reason, actor } = body.validated()?;
+    let RunSchedule { force, unless_since, reason, actor } = body.validated()?;
+    if let Some(since) = unless_since
+        && let since_ms = instant("unless_since", Some(&since))?
+        && let Some(earlier) = rest.service.tick_requested(&caller, &schedule, since_ms).await?
+    {
+        return Ok(Json((&earlier).into()));
+    }
+
     let request = api::RunScheduleRequest {
         schedule,
         force,

@@ -42,15 +42,20 @@ pub(super) async fn submit(
 ) -> Result<Response, Problem> {
     // Reading a job takes long enough to ask first.
     caller.require_submitter_or_task("submit a job")?;
-    let mut spec = if is_yaml(&headers) {
-        job_file::job(&caller, request).await?
+    let (mut spec, file) = if is_yaml(&headers) {
+        let (spec, text) = job_file::job(&caller, request).await?;
+        (spec, Some(text))
     } else {
-        request::job(request).await?
+        (request::job(request).await?, None)
     };
     if spec.origin.is_empty() {
         "rest".clone_into(&mut spec.origin);
     }
-    Ok(created(&rest.service.submit_spec(&caller, spec, &key(&headers)?).await?))
+
+    match (rest.service.submit_spec(&caller, spec, &key(&headers)?).await, file) {
+        (Err(refused), Some(text)) => Err(job_file::refusal(&text, refused)),
+        (submitted, _) => Ok(created(&submitted?)),
+    }
 }
 
 /// Repeat a run that has ended, or a part of it

@@ -39,7 +39,7 @@ pub(crate) struct Args {
     /// `2h` means two hours ago. Dates and times, such as `2026-11-20T16:50`, are in UTC.
     #[arg(long, value_name = "TIME", value_parser = when)]
     since: Option<u64>,
-    /// Show only changes by ACTOR: `user:ann`, `token:ci`
+    /// Show only changes by ACTOR: `user:ann`, `token:ci`, or just `ci`
     #[arg(long, value_name = "ACTOR", value_parser = non_empty)]
     actor: Option<String>,
     /// Show only this kind of change: `submit`, `cancel`, …

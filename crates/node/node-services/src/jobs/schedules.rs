@@ -17,6 +17,9 @@ use system::blocking::in_place;
 use system::{now_ms, now_s};
 use timetable::{Periods, Zones};
 
+/// An earlier request for a tick is searched within this many entries of the ledger.
+const REQUESTS_WITHIN: usize = 1_000;
+
 /// Reads and changes schedules.
 #[derive(Clone, Copy)]
 pub struct Schedules<'a> {
@@ -146,6 +149,32 @@ impl Schedules<'_> {
             Answer::TickWaits => Ok(None),
             other => Err(unexpected(other)),
         }
+    }
+
+    /// What [`Self::run`] has returned, or would by now, for a tick that was requested at `since_ms` or later.
+    /// `None` if there is no such tick.
+    pub async fn requested_since(
+        &self,
+        found: &FoundJob,
+        name: Option<&str>,
+        since_ms: u64,
+    ) -> Result<Option<Option<TickRecord>>, Refused> {
+        let view = self.state.view().await?;
+        let found = FoundJob::find(&view, &found.id, None)?;
+        let schedule = &found.job.schedules[found.position(name)?];
+        // A requested tick has a whole second.
+        let since_ms = since_ms - since_ms % 1_000;
+        let is_wanted = |trigger, at_ms| trigger == Trigger::Manual && at_ms >= since_ms;
+        if schedule.queued().any(|pending| is_wanted(pending.trigger, pending.tick.at_ms)) {
+            return Ok(Some(None));
+        }
+
+        self.history.require_complete()?;
+        let schedule = Some(schedule.name.to_string());
+        let filter = TickFilter { job: found.id.clone(), schedule };
+        let read = |history: &History| ledger_page(&view, history, &filter, None, REQUESTS_WITHIN);
+        let mut records = self.history.read(read).await.records.into_iter().map(|(_, one)| one);
+        Ok(records.find(|record| is_wanted(record.trigger, record.tick.at_ms)).map(Some))
     }
 
     /// The latest `limit` ticks of a range with their states.

@@ -10,7 +10,7 @@ mod shared_output;
 
 pub(crate) use admission::Admission;
 use bytes::Bytes;
-use state_machine::Answer;
+use state_machine::{Answer, Refusal};
 use std::sync::Arc;
 
 use model::job::Fault;
@@ -125,6 +125,27 @@ impl Submissions<'_> {
         request: &[u8],
     ) -> Result<Submitted, Refused> {
         self.submit_with(spec, key, Origin::Registered(request)).await
+    }
+
+    /// Refuses a job for which [`Self::submit`] would find faults or no quota. It changes nothing.
+    pub async fn check(&self, spec: &JobSpec) -> Result<(), Refused> {
+        let view = self.state.view().await?;
+        let sharing = view.state.sharing();
+        let mut faults = system::blocking::in_place(|| spec.faults());
+        faults.extend(Origin::Job.faults(spec));
+        if faults.is_empty() {
+            let bound = sharing.with_bound_memory(spec);
+            let tasks = TasksToRun { spec: bound.as_ref().unwrap_or(spec), rerun: None };
+            faults = self.cluster_faults(tasks).await?;
+        }
+        if !faults.is_empty() {
+            return Err(Refused::InvalidJob(faults));
+        }
+
+        match sharing.refuses(spec, view.state.owner_run_count(&spec.owner)) {
+            Some(why) => Err(Refused::conflict(Refusal::Quota(why).to_string())),
+            None => Ok(()),
+        }
     }
 
     /// What keeps a valid job from running in this cluster.

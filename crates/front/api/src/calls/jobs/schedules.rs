@@ -123,6 +123,19 @@ impl Service {
         Ok(RunScheduleResponse { record: record.as_ref().map(Into::into) })
     }
 
+    /// The response to a call of `run_schedule` at `since_ms` or later, if there has been one.
+    pub(crate) async fn tick_requested(
+        &self,
+        caller: &Caller,
+        schedule: &str,
+        since_ms: u64,
+    ) -> Result<Option<RunScheduleResponse>, Refused> {
+        let (id, name) = JobId::parse_with_schedule(schedule).map_err(invalid)?;
+        let found = self.startable_job(caller, &id).await?;
+        let earlier = self.handle.schedules().requested_since(&found, name, since_ms).await?;
+        Ok(earlier.map(|record| RunScheduleResponse { record: record.as_ref().map(Into::into) }))
+    }
+
     pub(crate) async fn list_tick_states(
         &self,
         caller: &Caller,

@@ -22,7 +22,7 @@ const JOBS_MAX: usize = 100;
 const LATEST_MAX: usize = 12;
 const FILES_MAX: usize = 1_000;
 
-fn job_id(text: &str) -> Result<JobId, Problem> {
+pub(super) fn job_id(text: &str) -> Result<JobId, Problem> {
     text.parse::<JobId>().map_err(|invalid| Problem::parameter("job", invalid.to_string()))
 }
 

@@ -3,9 +3,11 @@
 //! These routes only read, and are open to every token that may use REST. gRPC has the facts that they
 //! sum up, but not the sums.
 
+pub(super) mod actions;
 pub(super) mod changes;
 pub(super) mod cluster;
 pub(super) mod job;
+pub(super) mod pipeline;
 pub(super) mod preview;
 pub(super) mod run;
 

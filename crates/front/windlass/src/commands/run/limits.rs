@@ -4,9 +4,6 @@ use model::{Counted, IoLimit, Limits, OnOom, TaskSpec, text};
 
 use crate::failure::Failure;
 
-/// No program runs with less memory.
-const SMALL_BYTES: u64 = 1 << 20;
-
 #[derive(clap::Args, Debug, Default)]
 pub(super) struct LimitArgs {
     /// Reserve N CPUs for each element (default: 1)
@@ -84,12 +81,9 @@ impl LimitArgs {
 
     /// Refuses a memory request whose unit was forgotten.
     pub(super) fn check_units(&self) -> Result<(), Failure> {
-        match self.memory {
-            Some(bytes @ 1..SMALL_BYTES) => {
-                Err(Failure::usage(format!("--memory: no program runs in {bytes} bytes"))
-                    .hint("add a unit to the number, as in `512M`"))
-            }
-            _ => Ok(()),
+        match self.memory.and_then(jobfile::forgotten_unit) {
+            Some(why) => Err(Failure::usage(format!("--memory: {why}")).hint(jobfile::UNIT_HINT)),
+            None => Ok(()),
         }
     }
 }

@@ -33,6 +33,7 @@ pub(super) const REST: &[(&str, &str, Who)] = &[
     ("POST /v1/runs", r#"{"tasks": [{"command": ["true"]}]}"#, SUBMITTERS_AND_TASKS),
     ("POST /v1/runs/purge", r#"{"all": true, "dry_run": true}"#, OPERATORS),
     ("GET /v1/runs/{id}", "", READERS),
+    ("GET /v1/runs/{id}/actions", "", READERS),
     ("GET /v1/runs/{id}/elements", "", READERS),
     ("GET /v1/runs/{id}/tasks", "", READERS),
     ("GET /v1/runs/{id}/tasks/{task}/elements/{index}", "", READERS),
@@ -73,6 +74,7 @@ pub(super) const REST: &[(&str, &str, Who)] = &[
     ("GET /v1/latest-runs", "job=work", ALL),
     ("GET /v1/changed-files", "", READERS),
     ("GET /v1/preview", "schedule=work", READERS),
+    ("GET /v1/pipeline", "job=work", READERS),
     ("POST /v1/plan", r#"{"name": "work", "tasks": [{"command": ["true"]}]}"#, SUBMITTERS),
     ("GET /v1/jobs", "", ALL),
     (
@@ -151,6 +153,7 @@ pub(super) const REST: &[(&str, &str, Who)] = &[
     ("POST /v1/tickets", "{}", NOT_TASKS_OR_LOGINS),
     ("POST /v1/logins", "{}", "???????"),
     ("GET /v1/audit", "", ADMINS),
+    ("GET /v1/audit/filters", "", ADMINS),
     ("GET /v1/audit/events", "", ADMINS),
     ("GET /v1/cluster", "", ALL),
     ("GET /v1/cluster/members", "", ALL),
