@@ -63,6 +63,12 @@ export async function post(parts, body = {}, { query, key } = {}) {
   return response.json();
 }
 
+/** The time by the clock of the node, to the second. That of the browser may be wrong. */
+export async function nodeTime() {
+  const response = await request(["whoami"], {}, { signal: AbortSignal.timeout(TIMEOUT_MS) });
+  return new Date(response.headers.get("date") ?? Date.now()).toISOString();
+}
+
 /** Follows a list until it has `limit` entries of `field`. */
 export async function list(parts, field, { limit = 100, cursor, ...query } = {}) {
   const found = { entries: [], next: cursor, damaged: 0 };

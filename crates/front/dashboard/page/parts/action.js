@@ -31,6 +31,19 @@ export function useSending(send) {
   return { ...state, onSubmit };
 }
 
+/**
+ * Returns a handler that throws an error again, with labels of the form for the fields of the request.
+ * The label of the longest path that a field begins with counts. Lines and columns are left out.
+ */
+export const withLabels = (labels) => (error) => {
+  const paths = Object.keys(labels).sort((one, other) => other.length - one.length);
+  error.errors &&= error.errors.map(({ field, message, problem }) => ({
+    field: labels[paths.find((path) => field.startsWith(path))] ?? field,
+    problem: message ?? problem,
+  }));
+  throw error;
+};
+
 /** `children` are texts and fields for the dialog. */
 export function Action({ label, name, isSmall, ...rest }) {
   const [isOpen, setOpen] = useState(false);

@@ -71,9 +71,13 @@ export function gaps(schedule) {
   return found && html`<div>${found.text}: ${found.command}</div>`;
 }
 
-/** What a tick waits for, and the commands that repair that. */
-export const Wait = ({ tick: { why, repairs, expires_at } }) =>
+const awaitedLink = (tick, at) =>
+  html`${at > 0 && ", "}<a href=${tickLink(tick)}>${tick.schedule} of ${local(tick.local)}</a>`;
+
+/** What a tick waits for, with links to those ticks, and the commands that repair that. */
+export const Wait = ({ tick: { why, awaited, repairs, expires_at } }) =>
   html`<${Message} text=${why} />${expires_at && html`<small>; it expires <${Ago} at=${expires_at} /></small>`}
+    <div>${awaited.filter(({ at }) => at).map(awaitedLink)}</div>
     ${repairs.map((command) => html`<div><code>${command}</code></div>`)}`;
 
 export function WaitingTicks({ ticks }) {

@@ -1,6 +1,6 @@
 // Who has changed what.
 
-import { list } from "../lib/api.js";
+import { get, list } from "../lib/api.js";
 import { parseInstant, printable } from "../lib/format.js";
 import { useLive } from "../lib/live.js";
 import { Filter, Heading, Loaded, Pages, Table, Time } from "../parts/basics.js";
@@ -17,10 +17,13 @@ const COLUMNS = [
 
 export default function Audit({ query: { actor, action, since, cursor } }) {
   const load = async () => list(["audit"], "changes", { actor, action, cursor, since: parseInstant(since) });
+  const { data: offered } = useLive(() => get(["audit", "filters"]), [], { isFinal: () => true });
+  const actions = [...new Set([...(offered?.actions ?? []), action].filter(Boolean))].map((name) => [name, name]);
   return html`<${Heading} title="Audit" />
     <search class="filters">
-      <${Filter} label="Actor" name="actor" placeholder="token:ci" />
-      <${Filter} label="Action" name="action" placeholder="cancel" />
+      <${Filter} label="Actor" name="actor" placeholder="ci, or token:ci" list="actors" />
+      <datalist id="actors">${offered?.actors.map((name) => html`<option value=${name} />`)}</datalist>
+      <${Filter} label="Action" name="action" choices=${[["", "any"], ...actions]} />
       <${Filter} label="Since" name="since" placeholder="2h, or a date" />
     </search>
     <${Loaded} live=${useLive(load, [actor, action, since, cursor])}>

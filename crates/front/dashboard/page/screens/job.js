@@ -9,6 +9,7 @@ import { allTasks, neededNames } from "../lib/tasks.js";
 import { Action } from "../parts/action.js";
 import { Ago, Empty, Facts, Field, Filter, Heading, Loaded, Section, Tabs } from "../parts/basics.js";
 import { Graph } from "../parts/graph.js";
+import { changedParams, ParamField } from "../parts/params.js";
 import { RunTable } from "../parts/run-table.js";
 import { Screen } from "../parts/screen.js";
 import { failedTicks, gaps, gapsOf, undeliveredAlerts, WaitingTicks } from "../parts/ticks.js";
@@ -28,28 +29,32 @@ async function load(id, version) {
   return found && { ...found, schedules: hasSchedules ? (await get(["schedules", id])).schedules : [] };
 }
 
+const specOf = (given) => (given !== null && typeof given === "object" ? given : { default: given });
+const defaultOf = (given) => String(specOf(given).default ?? "");
+
 function paramField([name, given]) {
-  const param = given !== null && typeof given === "object" ? given : { default: given };
+  const param = specOf(given);
   const type = param.type ?? "string";
   const values = param.choices?.length ? param.choices : type.startsWith("bool") && ["true", "false"];
   const hint = [
     param.description,
     type === "date" ? "A date, today, yesterday or tomorrow." : type !== "string" && type,
   ];
-  return html`<${Field} label=${name} name=${name} defaultValue=${String(param.default ?? "")} wide
+  return html`<${ParamField} name=${name} value=${defaultOf(given)}
     required=${(param.default ?? null) === null} choices=${values?.map?.((value) => [value, value])}
     hint=${hint.filter(Boolean).join(" ")} />`;
 }
 
 function Start({ id, version, definition }) {
-  // No parameter can have a name with a space.
-  const send = async ({ "on nodes": names, ...params }, key) => {
-    const nodes = names.match(/[^\s,]+/g) ?? undefined;
+  const declared = Object.entries(definition.params ?? {});
+  const send = async (values, key) => {
+    const params = changedParams(values, Object.fromEntries(declared.map(([name, given]) => [name, defaultOf(given)])));
+    const nodes = values.nodes.match(/[^\s,]+/g) ?? undefined;
     go(["runs", (await post(["jobs", `${id}@${version}`, "runs"], { params, nodes }, { key })).run]);
   };
   return html`<${Action} label="Run" title=${`Run ${id}@${version}`} send=${send} hasReason=${false}>
-    ${Object.entries(definition.params ?? {}).map(paramField)}
-    <${Field} label="Only on nodes" name="on nodes" wide hint="Optional: some of the nodes that the job allows, with commas." />
+    ${declared.map(paramField)}
+    <${Field} label="Only on nodes" name="nodes" wide hint="Optional: some of the nodes that the job allows, with commas." />
   <//>`;
 }
 
@@ -102,10 +107,7 @@ function History({ id, registered, query: { runs: limit = "50", grep, schedule =
   const waiting = html`<${WaitingTicks} ticks=${registered?.schedules.flatMap((one) => one.waiting_ticks ?? [])} />`;
   return html`<${Loaded} live=${useLive(() => get(["grid"], { job: id, limit }), [id, limit])}>
     ${(grid) => {
-      const chosen =
-        tick &&
-        registered &&
-        html`<${Tick} schedule=${schedule} at=${tick} runs=${grid.runs} owner=${registered.job.owner} />`;
+      const chosen = tick && registered && html`<${Tick} schedule=${schedule} at=${tick} runs=${grid.runs} />`;
       if (!grid.runs.length)
         return html`${registered && html`<${JobFacts} id=${id} registered=${registered} />`}${chosen || waiting}<${Unused} registered=${registered} />`;
       return html`<div class="above"><${JobFacts} id=${id} registered=${registered} /><${Filter} label="Runs shown" name="runs" usual="50" choices=${RUNS} /></div>
@@ -120,9 +122,11 @@ function History({ id, registered, query: { runs: limit = "50", grep, schedule =
 
 export default function Job({ id, rest: [tab], query }) {
   const live = useLive(() => load(id, query.version), [id, query.version]);
-  const current = tab === "versions" || query.version ? "versions" : "runs";
+  const current = query.version ? "versions" : ["versions", "pipeline"].includes(tab) ? tab : "runs";
+  const isInPipeline = live.data?.upstream || live.data?.downstream;
   const tabs = [
     ["runs", "Over time", link(["jobs", id])],
+    ...(isInPipeline ? [["pipeline", "Pipeline", link(["jobs", id, "pipeline"])]] : []),
     ["versions", "Versions", link(["jobs", id, "versions"])],
   ];
   const isHidden = login.value.details === "own" && live.data?.job.owner !== login.value.owner;
@@ -130,8 +134,8 @@ export default function Job({ id, rest: [tab], query }) {
   return html`<${Heading} title=${`Job ${id}`}>${mayStart && html`<${Start} id=${id} ...${live.data} />`}<//>
     ${live.data !== null && !isOnlyForJobs() && html`<${Tabs} label="Views of the job" tabs=${tabs} current=${current} />`}
     ${
-      current === "versions"
-        ? html`<${Screen} name="job/versions" id=${id} query=${query} />`
+      current !== "runs"
+        ? html`<${Screen} key=${current} name=${`job/${current}`} id=${id} query=${query} />`
         : html`<${Loaded} live=${live}>${(registered) => html`<${History} ...${{ id, registered, query }} />`}<//>`
     }`;
 }

@@ -46,7 +46,7 @@ export default function Run({ id, rest: [tab = "summary", task], query }) {
       ? html`<${Screen} key=${`${tab} ${task}`} name=${`run/${task ? "task" : tab}`} ...${{ detail, task, query }} />`
       : html`<${Summary} detail=${detail} query=${query} />`;
   return html`<${Heading} title=${`Run ${run?.run ?? id} ${run ? titleOf(run) : ""}`} beside=${run && html`<${RunState} run=${run} />`}>
-      ${run && (isAsItIs || mayChange(run.owner)) && html`<${Actions} detail=${live.data} task=${task} isAsItIs=${isAsItIs} />`}
+      ${run && (isAsItIs || mayChange(run.owner)) && html`<${Actions} detail=${live.data} task=${task} index=${query.index} isAsItIs=${isAsItIs} />`}
     <//>
     ${run?.details_hidden && html`<p class="notice">Only ${run.owner} sees the commands, variables, output and results of this run.</p>`}
     <${Tabs} label="Views of the run" tabs=${tabs} current=${tab} />

@@ -1,24 +1,11 @@
 // One schedule: its next ticks, its calendar and its ledger.
 
-import { get, list, post } from "../lib/api.js";
-import { cause, count, local, printable } from "../lib/format.js";
-import { useLive, useSettled } from "../lib/live.js";
+import { get, list } from "../lib/api.js";
+import { cause, count, printable } from "../lib/format.js";
+import { useLive } from "../lib/live.js";
 import { mayChange } from "../lib/login.js";
 import { link, linkWith } from "../lib/route.js";
-import { Action } from "../parts/action.js";
-import {
-  Counts,
-  countsInWords,
-  Facts,
-  Failure,
-  Field,
-  Heading,
-  Loaded,
-  Pages,
-  RunLink,
-  Section,
-  State,
-} from "../parts/basics.js";
+import { Counts, countsInWords, Facts, Heading, Loaded, Pages, RunLink, Section, State } from "../parts/basics.js";
 import {
   failedBackfills,
   failedTicks,
@@ -29,7 +16,8 @@ import {
   undeliveredAlerts,
   WaitingTicks,
 } from "../parts/ticks.js";
-import { html, useState } from "../vendor/preact.js";
+import { html } from "../vendor/preact.js";
+import { Actions } from "./schedule/actions.js";
 
 const DAY_MS = 86_400_000;
 const [WEEKS, CALENDAR_TICKS_MAX, LEDGER_ROWS] = [5, 1000, 50];
@@ -83,68 +71,6 @@ function Calendar({ ledger, upcoming, zone, chosen, isLatest, back }) {
       ${back > 0 && html`<a href=${linkWith({ back: back > 1 && back - 1 })}>Later weeks</a>`}
     </p>
     <p class="muted">Hatched days have ticks that did not run, or lie within a range of them.${earliest && " Earlier ticks are on the next page."}</p>`;
-}
-
-const WHICH = [
-  ["", "all"],
-  ["failed", "those that have failed"],
-  ["missed", "those that did not run"],
-  ["unfinished", "all that have not succeeded"],
-];
-const PLANNED_MAX = 62;
-
-/** The node reads the dates, in the zone of the schedule. Fields that are left empty change no parameter. */
-function backfillOf({ from, to, which, downstream, reason, ...rest }) {
-  const params = Object.entries(rest).filter(([, value]) => value);
-  return {
-    ...{ from: from || null, to: to || null, local: true, reason },
-    ...(which && { [which]: true }),
-    ...(downstream && { downstream: true }),
-    params: Object.fromEntries(params.map(([name, value]) => [name.replace("param.", ""), value])),
-  };
-}
-
-/** What a backfill would repeat and leave out in one schedule. */
-const remarks = ({ succeeded, left_out }) =>
-  `${succeeded ? ` It repeats ${count(succeeded, "tick")} that succeeded.` : ""}${left_out ? ` It leaves out ${count(left_out, "tick")} already waiting or running.` : ""}`;
-
-const JOBS = [
-  ["", "only this one"],
-  ["yes", "also those that wait for it"],
-];
-
-function BackfillFields({ id, zone, params, isAwaited }) {
-  const [values, setValues] = useState({});
-  const { from, to, which, downstream } = useSettled(values);
-  const plan = async () =>
-    (from || which) &&
-    post(["schedules", id, "backfill"], { ...backfillOf({ from, to, which, downstream }), dry_run: true });
-  const { data, error } = useLive(plan, [from, to, which, downstream]);
-  const onInput = ({ target }) => setValues({ ...values, [target.name]: target.value });
-  const more = data?.local.length - PLANNED_MAX;
-  return html`<${Field} label="From" name="from" placeholder="3d, or 2026-11-20" required=${!values.which} onInput=${onInput} wide />
-    <${Field} label="To" name="to" placeholder="now" onInput=${onInput} wide />
-    <${Field} label="Ticks" name="which" choices=${WHICH} value=${values.which} onChange=${onInput} wide />
-    ${isAwaited && html`<${Field} label="Jobs" name="downstream" choices=${JOBS} value=${values.downstream} onChange=${onInput} wide />`}
-    ${params.map((name) => html`<${Field} label=${name} name=${`param.${name}`} placeholder="as in the schedule" wide />`)}
-    <${Failure} error=${error} />
-    <p role="status">${data && `${count(data.ticks.length, "tick")} would run, one after another, in ${zone}.${remarks(data)}`}</p>
-    ${data?.downstream?.map((part) => html`<p>${`${count(part.ticks.length, "tick")} of ${part.schedule} would follow.${remarks(part)}`}</p>`)}
-    ${data && html`<ul class="plain planned">${data.local.slice(0, PLANNED_MAX).map((tick) => html`<li>${local(tick)}</li>`)}${more > 0 && html`<li>and ${more} more</li>`}</ul>`}`;
-}
-
-function Actions({ schedule: { id, zone, paused, backfill }, params, isAwaited }) {
-  const change = (verb, body) => (values) => post(["schedules", id, verb], { ...values, ...body });
-  const fill = (values) => change("backfill")(backfillOf(values));
-  const verb = paused ? "Resume" : "Pause";
-  return html`<${Action} label=${verb} title=${`${verb} ${id}?`} send=${change(verb.toLowerCase())} />
-    <${Action} label="Run now" title=${`Run ${id} now?`} send=${change("run")} />
-    <${Action} label="Backfill" title=${`Run past ticks of ${id}`} send=${fill}><${BackfillFields} ...${{ id, zone, params, isAwaited }} /><//>
-    ${
-      backfill > 0 &&
-      html`<${Action} label="Cancel backfill" title="Drop the ticks that have not started, also downstream?" isHarmful
-      send=${change("backfill", { cancel: true })} />`
-    }`;
 }
 
 function Body({ schedule, preview, ledger, query }) {

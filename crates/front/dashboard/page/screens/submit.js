@@ -3,8 +3,9 @@
 import { post } from "../lib/api.js";
 import { count } from "../lib/format.js";
 import { useLive, useSettled } from "../lib/live.js";
+import { login } from "../lib/login.js";
 import { go, link } from "../lib/route.js";
-import { useSending } from "../parts/action.js";
+import { useSending, withLabels } from "../parts/action.js";
 import { Code, Empty, Failure, Field, Heading, Loaded, Section, State, Tabs, Time } from "../parts/basics.js";
 import { html, useState } from "../vendor/preact.js";
 
@@ -13,30 +14,50 @@ schedule: {cron: "30 2 * * *", zone: Europe/Berlin}
 tasks:
   - script: echo hello`;
 
-/** The job file for the fields of a command. */
+/** The name of each field of a command, its label, an example, and how its place in a job file begins. */
+const FIELDS = [
+  ["name", "Name", "", "name"],
+  ["array", "Array", "1-100", "tasks[0].array"],
+  ["cpus", "CPUs", "1", "tasks[0].resources.cpu"],
+  ["gpus", "GPUs", "0", "tasks[0].resources.counted"],
+  ["memory", "Memory", "512MiB", "tasks[0].resources.memory"],
+  ["timeout", "Timeout", "20m", "tasks[0].timeout"],
+  ["retries", "Retries", "0", "tasks[0].retries"],
+  ["image", "Image", "busybox:1.36", "tasks[0].container"],
+  ["cwd", "Directory", "/", "tasks[0].cwd"],
+];
+
+/** Places in a file that the user has never seen would only confuse. */
+const inForm = withLabels({
+  "tasks[0]": "Command",
+  "tasks[0].resources": "CPUs and Memory",
+  ...Object.fromEntries(FIELDS.map(([, label, , path]) => [path, label])),
+});
+
+/** What has been typed into each form. It may be secret, so it lasts only as long as the tab and its login. */
+const drafts = new Map();
+login.watch(() => drafts.clear());
+
+/** The job file for the fields of a command. The node reads what is no plain number. */
 function fileOf({ script, name, array, cpus, gpus, memory, timeout, retries, image, cwd }) {
-  const given = (fields) => Object.fromEntries(Object.entries(fields).filter(([, value]) => value));
-  const numeric = (text) => (/^[\d.]+$/.test(text) ? Number(text) : text);
+  const given = (fields) => Object.fromEntries(Object.entries(fields).filter(([, value]) => value || value === 0));
+  const numeric = (text) => (/^\d{1,9}(\.\d{1,9})?$/.test(text) ? Number(text) : text);
   const task = given({ script, array, timeout, cwd, retries: numeric(retries), container: image && { image } });
-  task.resources = given({ cpus: numeric(cpus), memory, counted: gpus && { gpu: numeric(gpus) } });
+  task.resources = given({ cpus, memory, counted: numeric(gpus) ? { gpu: numeric(gpus) } : null });
   return script?.trim() ? JSON.stringify({ ...given({ name }), tasks: [task] }) : "";
 }
 
+/** A file may be fit to be registered, although it cannot run once. */
 async function plan(file, isFile) {
   if (!file.trim()) return null;
+  if (!isFile) return post(["plan"], file).catch(inForm);
   const [once, applied] = await Promise.allSettled([
     post(["plan"], file),
-    isFile ? post(["jobs"], file, { query: { dry_run: true } }) : Promise.reject(),
+    post(["jobs"], file, { query: { dry_run: true } }),
   ]);
   const job = applied.value?.jobs[0];
-  if (!job && once.reason) {
-    // The places in a file that the user has never seen would only confuse.
-    for (const fault of isFile ? [] : (once.reason.errors ?? [])) {
-      Object.assign(fault, { field: fault.field.split(".").at(-1), problem: fault.message ?? fault.problem });
-    }
-    throw once.reason;
-  }
-  return { tasks: (once.value ?? job).tasks, job };
+  if (!job && once.reason) throw once.reason;
+  return { tasks: once.value?.tasks ?? [], refusal: once.reason, job };
 }
 
 function place({ task, free, busy, nodes, unenforced }) {
@@ -48,7 +69,12 @@ function place({ task, free, busy, nodes, unenforced }) {
   return html`<li><${State} state=${state} text=${task} /> ${text}${unenforced && `; its limits are not enforced on ${unenforced.join(", ")}`}</li>`;
 }
 
-const Plan = ({ tasks, job }) => html`<ul class="plain">${tasks.slice(0, 20).map(place)}</ul>
+const Plan = ({
+  tasks,
+  refusal,
+  job,
+}) => html`${refusal && html`<p>It cannot run once:</p><${Failure} error=${refusal} />`}
+  <ul class="plain">${tasks.slice(0, 20).map(place)}</ul>
   ${tasks.length > 20 && html`<p class="muted">and ${count(tasks.length - 20, "more task")}</p>`}
   ${
     job &&
@@ -57,47 +83,44 @@ const Plan = ({ tasks, job }) => html`<ul class="plain">${tasks.slice(0, 20).map
   }
   ${job?.diff && html`<${Code} lines=${job.diff.trimEnd().split("\n")} isDiff label="Changes" />`}`;
 
-const CommandFields = () => html`<label class="field long">
-    <span>Command</span><textarea name="script" rows="4" required spellcheck=${false} placeholder="echo hello" />
+const CommandFields = ({ draft }) => html`<label class="field long">
+    <span>Command</span>
+    <textarea name="script" rows="4" required spellcheck=${false} placeholder="echo hello" defaultValue=${draft.script} />
     <small>A script for sh.</small>
   </label>
   <div class="filters">
-    <${Field} label="Name" name="name" />
-    <${Field} label="Array" name="array" placeholder="1-100" />
-    <${Field} label="CPUs" name="cpus" placeholder="1" />
-    <${Field} label="GPUs" name="gpus" placeholder="0" />
-    <${Field} label="Memory" name="memory" placeholder="512MiB" />
-    <${Field} label="Timeout" name="timeout" placeholder="20m" />
-    <${Field} label="Retries" name="retries" placeholder="0" />
-    <${Field} label="Image" name="image" placeholder="busybox:1.36" />
-    <${Field} label="Directory" name="cwd" placeholder="/" />
+    ${FIELDS.map(([name, label, placeholder]) => html`<${Field} ...${{ name, label, placeholder }} defaultValue=${draft[name]} />`)}
   </div>`;
 
-function FileFields() {
+function FileFields({ draft }) {
   async function open({ target: { files, form } }) {
     if (!files.length) return;
     form.elements.file.value = await files[0].text();
     form.dispatchEvent(new Event("input"));
   }
   return html`<label class="field long">
-      <span>Job file</span><textarea name="file" rows="16" required spellcheck=${false} placeholder=${EXAMPLE} />
+      <span>Job file</span><textarea name="file" rows="16" required spellcheck=${false} placeholder=${EXAMPLE} defaultValue=${draft.file} />
     </label>
     <${Field} label="Or open one" type="file" accept=".yaml,.yml,.json" onChange=${open} wide />`;
 }
 
 function Form({ isFile }) {
-  const textOf = (values) => (isFile ? values.file : fileOf(values));
-  const [typed, setTyped] = useState("");
+  const textOf = (values) => (isFile ? (values.file ?? "") : fileOf(values));
+  const [draft] = useState(drafts.get(isFile) ?? {});
+  const [typed, setTyped] = useState(textOf(draft));
   const file = useSettled(typed);
   const live = useLive(() => plan(file, isFile), [file]);
   const { onSubmit, error, isBusy } = useSending(async (values, key) => {
     if (values.register) go(["jobs", (await post(["jobs"], textOf(values))).jobs[0].name]);
-    else go(["runs", (await post(["runs"], textOf(values), { key })).run]);
+    else go(["runs", (await post(["runs"], textOf(values), { key }).catch(isFile ? undefined : inForm)).run]);
   });
-  const onInput = ({ currentTarget }) => setTyped(textOf(Object.fromEntries(new FormData(currentTarget))));
+  function onInput({ currentTarget }) {
+    drafts.set(isFile, Object.fromEntries(new FormData(currentTarget)));
+    setTyped(textOf(drafts.get(isFile)));
+  }
   return html`<div class="columns even">
     <form onSubmit=${onSubmit} onInput=${onInput}>
-      <${isFile ? FileFields : CommandFields} />
+      <${isFile ? FileFields : CommandFields} draft=${draft} />
       <${Failure} error=${error} />
       <div class="actions">
         <button class="primary" aria-disabled=${isBusy}>${isFile ? "Run once" : "Run"}</button>

@@ -3,7 +3,7 @@
 import { get, post } from "../lib/api.js";
 import { parseDuration } from "../lib/format.js";
 import { useLive } from "../lib/live.js";
-import { Action } from "../parts/action.js";
+import { Action, withLabels } from "../parts/action.js";
 import { Ago, Field, Heading, Loaded, Table } from "../parts/basics.js";
 import { html, useState } from "../vendor/preact.js";
 
@@ -47,7 +47,7 @@ export default function Tokens() {
         jobs: names(jobs),
         owner: owner || null,
         lasts_ms: expires ? parseDuration(expires) : null,
-      }),
+      }).catch(withLabels({ lasts_ms: "Expires in" })),
     );
   };
   return html`<${Heading} title="Tokens">
@@ -58,7 +58,7 @@ export default function Tokens() {
         <${Field} label="Runs as" name="run_as" hint="Users for its jobs, unless it only views or starts given jobs. @node is each node's own." wide />
         <${Field} label="Only jobs" name="jobs" hint="It may then only start these, and follow and cancel the runs." wide />
         <${Field} label="Sees details of" name="details" choices=${DETAILS} wide />
-        <${Field} label="Expires in" name="expires" placeholder="90d" wide />
+        <${Field} label="Expires in" name="expires" placeholder="90d" hint="Without a time, it never expires." wide />
       <//>
     <//>
     <div role="status">

@@ -1,4 +1,4 @@
-// One tick of a job: its state, its runs, and a way to mark it as done.
+// One tick of a job: its state, its runs, the tick that holds it up, and ways to repair both.
 
 import { get, post } from "../../lib/api.js";
 import { local, time } from "../../lib/format.js";
@@ -6,46 +6,92 @@ import { useLive } from "../../lib/live.js";
 import { mayChange } from "../../lib/login.js";
 import { link } from "../../lib/route.js";
 import { Action } from "../../parts/action.js";
-import { Empty, Facts, Field, Loaded, Section, State } from "../../parts/basics.js";
+import { Backfill } from "../../parts/backfill.js";
+import { Empty, Facts, Field, Loaded, RunLink, Section, State } from "../../parts/basics.js";
 import { RunTable } from "../../parts/run-table.js";
-import { colorOf, Wait } from "../../parts/ticks.js";
+import { colorOf, tickLink, Wait } from "../../parts/ticks.js";
 import { html } from "../../vendor/preact.js";
 
-function Actions({ tick: { schedule, at, state, local: time } }) {
+/** The longest chain of waiting ticks that is followed. */
+const CHAIN_MAX = 20;
+
+const find = async ({ schedule, at }) => (await get(["schedules", schedule, "states"], { from: at, to: at })).ticks[0];
+
+/** The first tick upstream that does not wait itself. The node lists those first that need a person. */
+async function causeOf(tick) {
+  let cause;
+  for (let links = 0; links < CHAIN_MAX; links++) {
+    const awaited = (cause ?? tick)?.awaited.find(({ at }) => at);
+    const next = awaited && (await find(awaited));
+    if (!next) break;
+    cause = next;
+  }
+  return cause;
+}
+
+/** Beside a tick of another job, the buttons name their own. */
+function Actions({ tick: { schedule, at, state, local: time }, isNamed }) {
+  const { data } = useLive(() => get(["jobs", schedule.split(":")[0]]), [schedule]);
+  if (["succeeded", "running"].includes(state) || !data || !mayChange(data.job.owner)) return null;
   const which = `${schedule} of ${local(time)}`;
-  const run = ({ reason }) => post(["schedules", schedule, "backfill"], { from: at, to: at, unfinished: true, reason });
+  const backfill = (label, title, downstream) =>
+    html`<${Backfill} label=${label} title=${title} id=${schedule} params=${Object.keys(data.definition.params ?? {})}
+      ticksOf=${() => ({ from: at, to: at, unfinished: true, downstream })} />`;
   const mark = ({ reason }) => post(["schedules", schedule, "mark"], { from: at, reason });
+  const mayRun = state !== "waiting";
   return html`<div class="actions">
-    ${state !== "waiting" && html`<${Action} label="Run this tick" title=${`Run ${which}?`} send=${run} />`}
-    <${Action} label="Mark as done" title=${`Mark ${which} as done?`} send=${mark} hasReason=${false}>
+    ${mayRun && data.downstream && backfill(isNamed ? `Repair ${schedule}` : "Repair", `Run ${which}, and all that depends on it?`, true)}
+    ${mayRun && !(isNamed && data.downstream) && backfill("Run this tick", `Run only ${which}?`, false)}
+    <${Action} label=${isNamed ? `Mark ${schedule} as done` : "Mark as done"} title=${`Mark ${which} as done?`} send=${mark} hasReason=${false}>
       <p>It counts as succeeded without a run, and the ticks that wait for it start.</p>
       <${Field} label="Reason" name="reason" hint="For the audit log." required wide />
     <//>
   </div>`;
 }
 
-function Details({ tick, runs, owner }) {
+const stateOf = (tick) =>
+  html`<${State} state=${colorOf(tick)} text=${tick.result === "marked" ? "marked as done" : tick.state} />`;
+
+function Cause({ tick }) {
+  const facts = {
+    Cause: html`<a href=${tickLink(tick)}>${tick.schedule} of ${local(tick.local)}</a>`,
+    State: stateOf(tick),
+    Run: tick.run && html`<${RunLink} run=${tick.run} />`,
+  };
+  return html`<div class="above card"><${Facts} facts=${facts} /><${Actions} tick=${tick} isNamed /></div>`;
+}
+
+function Runs({ tick, runs }) {
+  const own = runs.filter(
+    ({ schedule, run }) => schedule === tick.schedule && Date.parse(run.tick) === Date.parse(tick.at),
+  );
+  return own.length ? html`<${RunTable} rows=${own} />` : html`<${Empty}>None of the runs shown is for this tick.<//>`;
+}
+
+function Details({ tick, cause, runs }) {
   const day = tick.local.slice(0, 10);
   const facts = {
-    State: html`<${State} state=${colorOf(tick)} text=${tick.result === "marked" ? "marked as done" : tick.state} />`,
+    Schedule: !runs && html`<a href=${tickLink(tick)}>${tick.schedule}</a>`,
+    State: stateOf(tick),
+    Run: !runs && tick.run && html`<${RunLink} run=${tick.run} />`,
     Period: tick.period_start && `${time(tick.period_start)} to ${time(tick.period_end)}`,
     Ledger: html`<a href=${link(["schedules", tick.schedule], { day })}>${day}</a>`,
     Why: tick.why && html`<${Wait} tick=${tick} />`,
   };
-  const isOpen = !["succeeded", "running"].includes(tick.state);
-  const own = runs.filter(
-    ({ schedule, run }) => schedule === tick.schedule && Date.parse(run.tick) === Date.parse(tick.at),
-  );
   return html`<${Section} title=${`Tick ${local(tick.local)}`}>
-    <div class="above"><${Facts} facts=${facts} />${isOpen && mayChange(owner) && html`<${Actions} tick=${tick} />`}</div>
-    ${own.length ? html`<${RunTable} rows=${own} />` : html`<${Empty}>None of the runs shown is for this tick.<//>`}
+    ${cause && html`<${Cause} key=${`${cause.schedule} ${cause.at}`} tick=${cause} />`}
+    <div class="above"><${Facts} facts=${facts} /><${Actions} tick=${tick} isNamed=${Boolean(cause)} /></div>
+    ${runs && html`<${Runs} tick=${tick} runs=${runs} />`}
   <//>`;
 }
 
-/** `runs` are those of the grid. The tick is loaded by itself, since it may be older than all of them. */
-export function Tick({ schedule, at, runs, owner }) {
-  const live = useLive(() => get(["schedules", schedule, "states"], { from: at, to: at }), [schedule, at]);
-  return html`<${Loaded} live=${live}>
-    ${({ ticks: [tick] }) => (tick ? html`<${Details} ...${{ tick, runs, owner }} />` : html`<${Empty}>There is no such tick.<//>`)}
+/** `runs` are those of the grid, if there is one. The tick is loaded by itself, since it may be older than all of them. */
+export function Tick({ schedule, at, runs }) {
+  async function load() {
+    const tick = await find({ schedule, at });
+    return { tick, cause: await causeOf(tick) };
+  }
+  return html`<${Loaded} live=${useLive(load, [schedule, at])}>
+    ${(found) => (found.tick ? html`<${Details} ...${found} runs=${runs} />` : html`<${Empty}>There is no such tick.<//>`)}
   <//>`;
 }

@@ -1,13 +1,17 @@
-// What can be done with a run, or with one of its tasks.
+// What can be done with a run, or with the part of it that is shown. The node says what that would reach.
 
 import { get, post } from "../../lib/api.js";
-import { jobId, UNSUCCESSFUL } from "../../lib/format.js";
+import { count, jobId, UNSUCCESSFUL } from "../../lib/format.js";
 import { useLive } from "../../lib/live.js";
 import { go } from "../../lib/route.js";
-import { allTasks, parameters } from "../../lib/tasks.js";
+import { allTasks } from "../../lib/tasks.js";
 import { Action } from "../../parts/action.js";
-import { Field } from "../../parts/basics.js";
-import { html } from "../../vendor/preact.js";
+import { Failure, Field, Loaded } from "../../parts/basics.js";
+import { changedParams, ParamField } from "../../parts/params.js";
+import { html, useRef, useState } from "../../vendor/preact.js";
+
+const useActions = (run, query, options) => useLive(() => get(["runs", run, "actions"], query), [run, query], options);
+const elements = (number) => html`<b>${count(number ?? 0, "element")}</b>`;
 
 /** The choice of the version, if the job has been changed since. */
 function Version({ job, source }) {
@@ -21,63 +25,101 @@ function Version({ job, source }) {
     hint=${`${jobId(job)} has a newer version than this run had.`} />`;
 }
 
-/** Where a rerun of a graph begins, and the parameters of a registered job. */
-function Changes({ job, source, hasStart }) {
+/** What a rerun repeats, where it begins in a graph, and the parameters, whose old values it leaves in `params`. */
+function RerunFields({ detail: { run, job, source }, text, part, params }) {
+  const [start, setStart] = useState("");
+  const { data, error } = useActions(run.run, { select: start, ...part }, { isFinal: () => true });
+  params.current = data?.params ?? params.current;
   const names = allTasks(job).map(({ name }) => [name, name]);
-  const param = ([name, value]) => html`<${Field} label=${name} name=${`param.${name}`} defaultValue=${value} wide />`;
-  return html`${
-    hasStart &&
-    names.length > 1 &&
-    html`<${Field} label="Start at" name="select" choices=${[["", "the beginning"], ...names.slice(0, 2500)]} wide
-      hint="That task is repeated, with all that depends on it." />`
-  }
-    ${source && Object.entries(parameters(job)).map(param)}`;
+  return html`<p role="status">A new run repeats ${text}${data && html`: ${elements(data.rerun)}`}.</p>
+    <${Failure} error=${error} />
+    ${
+      !part &&
+      names.length > 1 &&
+      html`<${Field} label="Start at" name="select" choices=${[["", "the beginning"], ...names.slice(0, 2500)]} wide
+        value=${start} onChange=${({ target }) => setStart(target.value)} hint="That task is repeated, with all that depends on it." />`
+    }
+    ${Object.entries(params.current).map(([name, value]) => html`<${ParamField} key=${name} name=${name} value=${value} />`)}
+    ${source && html`<${Version} job=${job} source=${source} />`}`;
 }
 
-function Reruns({ detail: { run, job, source }, task }) {
-  const rerun = (label, text, body) => {
-    const send = async ({ latest, select, ...rest }, key) => {
-      const edited = Object.entries(parameters(job)).filter(
-        ([name, value]) => (rest[`param.${name}`] ?? value) !== value,
-      );
-      const params = Object.fromEntries(edited.map(([name]) => [name, rest[`param.${name}`]]));
-      const request = { select: select || null, ...body, params, latest: Boolean(latest) };
-      go(["runs", (await post(["runs", run.run, "rerun"], request, { key })).run]);
-    };
-    return html`<${Action} key=${label} label=${label} title=${`${label}?`} send=${send} hasReason=${false}>
-      <p>${text}</p><${Changes} job=${job} source=${source} hasStart=${!body.select && !body.failed} />
-      ${source && html`<${Version} job=${job} source=${source} />`}
-    <//>`;
+/** `part` has the fields of the request that narrow it. */
+function Rerun({ label, ...fields }) {
+  const params = useRef({});
+  const send = async ({ latest, select, ...rest }, key) => {
+    const request = { select: select || null, ...fields.part, params: changedParams(rest, params.current) };
+    go([
+      "runs",
+      (await post(["runs", fields.detail.run.run, "rerun"], { ...request, latest: Boolean(latest) }, { key })).run,
+    ]);
   };
+  return html`<${Action} label=${label} title=${`${label}?`} send=${send} hasReason=${false}>
+    <${RerunFields} ...${fields} params=${params} />
+  <//>`;
+}
+
+function Reruns({ detail, select }) {
+  const { run } = detail;
   const hasFailed =
     run.elements > 1 && !run.repaired_by && [...UNSUCCESSFUL, "canceled"].some((state) => run.counts[state]);
-  return html`${task && rerun("Rerun from here", `A new run repeats ${task} and all that depends on it.`, { select: task })}
-    ${hasFailed && rerun("Rerun failed", "A new run repeats what has not succeeded.", { failed: true })}
-    ${rerun("Rerun all", `A new run repeats all of run ${run.run}.`, {})}`;
+  return html`
+    ${select && html`<${Rerun} label="Rerun from here" text=${`${select} and all that depends on it`} part=${{ select }} detail=${detail} />`}
+    ${hasFailed && html`<${Rerun} label="Rerun failed" text=${`what has not succeeded in run ${run.run}`} part=${{ failed: true }} detail=${detail} />`}
+    <${Rerun} label="Rerun all" text=${`run ${run.run}`} detail=${detail} />`;
 }
 
-export function Actions({ detail, task, isAsItIs }) {
-  const { run, job } = detail;
-  if (run.ended_at) return !isAsItIs && html`<${Reruns} detail=${detail} task=${task} />`;
+const CanceledOfRun = ({ run }) =>
+  html`<${Loaded} live=${useActions(run)}>${({ cancel }) => html`<p>This ends the whole run: ${elements(cancel)}.</p>`}<//>`;
+
+function Changes({ detail: { run, job }, select, isElement }) {
+  const { data: reach = {} } = useActions(run.run, { select });
   const change = (verb, body) => (values) => post(["runs", run.run, verb], { ...values, ...body });
-  const cancel = html`<${Action} label="Cancel run" title=${`Cancel run ${run.run}?`} isHarmful send=${change("cancel")} />`;
-  if (isAsItIs) return cancel;
-  const mayMove = run.counts.running && allTasks(job).some((one) => one.checkpoint && (!task || one.name === task));
-  const move = ({ to, reason }) => change("move")({ to: to || null, reason, select: task });
-  return html`
-    ${run.held && html`<${Action} label="Release" title=${`Release run ${run.run}?`} send=${change("release")} />`}
-    ${
-      !run.held &&
-      run.counts.queued &&
-      html`<${Action} label="Hold" title=${`Hold run ${run.run}?`} send=${change("hold")}>
-        <p>What has started goes on, and nothing else starts.</p><//>`
-    }
-    ${
-      mayMove &&
-      html`<${Action} label="Move" title=${`Move ${task ?? `run ${run.run}`}?`} send=${move}>
-        <p>It saves a checkpoint, and goes on from there.</p>
-        <${Field} label="To the node" name="to" placeholder="any" wide /><//>`
-    }
-    ${task && html`<${Action} label="Cancel task" title=${`Cancel ${task}?`} isHarmful send=${change("cancel", { select: task })} />`}
-    ${cancel}`;
+  const offer = (verb, label, title, children, props) =>
+    Number.isInteger(reach[verb]) &&
+    html`<${Action} key=${verb} label=${label} title=${title} send=${change(verb)} ...${props}>${children}<//>`;
+
+  const whole = `run ${run.run}`;
+  const priority = html`<p>It applies to the ${elements(reach.priority)} of the run that did not start.</p>
+    <${Field} label="New priority" name="priority" inputmode="numeric" pattern="[0-9]{1,3}" required wide
+      hint=${`0 to 100, and higher goes first. It is ${job.tasks[0].priority} now.`} />`;
+  const move = html`<p>This saves a checkpoint of ${elements(reach.move)}, and goes on from there.</p>
+    <${Field} label="To the node" name="to" placeholder="any" wide />`;
+  return [
+    offer("release", "Release", `Release ${whole}?`, html`<p>${elements(reach.release)} may start.</p>`),
+    offer(
+      "hold",
+      "Hold",
+      `Hold ${whole}?`,
+      html`<p>What has started goes on, and ${elements(reach.hold)} will wait.</p>`,
+    ),
+    offer("priority", "Priority", `Change the priority of ${whole}?`, priority, {
+      confirm: "Change",
+      send: ({ priority, reason }) => change("priority")({ priority: Number(priority), reason }),
+    }),
+    offer("move", "Move", `Move ${select ?? whole}?`, move, {
+      send: ({ to, reason }) => change("move")({ to: to || null, reason, select }),
+    }),
+    select &&
+      offer(
+        "cancel",
+        isElement ? "Cancel element" : "Cancel task",
+        `Cancel ${select}?`,
+        html`<p>This ends ${elements(reach.cancel)}.</p>`,
+        {
+          isHarmful: true,
+          send: change("cancel", { select }),
+        },
+      ),
+  ];
+}
+
+/** `task` and `index` are those that the page shows, if any. */
+export function Actions({ detail, task, index, isAsItIs }) {
+  const { run, ended_at } = detail.run;
+  const select = task && index ? `${task}[${index}]` : task;
+  if (ended_at) return !isAsItIs && html`<${Reruns} key=${select} detail=${detail} select=${select} />`;
+  return html`${!isAsItIs && html`<${Changes} detail=${detail} select=${select} isElement=${Boolean(index)} />`}
+    <${Action} label="Cancel run" title=${`Cancel run ${run}?`} isHarmful send=${(values) => post(["runs", run, "cancel"], values)}>
+      <${CanceledOfRun} run=${run} />
+    <//>`;
 }

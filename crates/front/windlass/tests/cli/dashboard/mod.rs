@@ -1,5 +1,6 @@
 //! The dashboard in a real Chromium, and the routes that it rests on.
 
+mod buttons;
 mod connections;
 mod days;
 mod failures;
@@ -7,6 +8,7 @@ mod graphs;
 mod hostile;
 mod logins;
 mod logs;
+mod offers;
 mod over_time;
 mod screens;
 mod summaries;

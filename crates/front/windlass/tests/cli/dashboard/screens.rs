@@ -130,7 +130,7 @@ fn each_screen_is_readable() -> Result<()> {
     Ok(())
 }
 
-fn check(browser: &Browser) -> Result<Vec<String>> {
+pub(super) fn check(browser: &Browser) -> Result<Vec<String>> {
     let script = "const { violations } = await axe.run({ resultTypes: ['violations'], preload: false });
         const { scrollWidth, clientWidth } = document.documentElement;
         const [texts, range, broken] = [document.createTreeWalker(document.body, NodeFilter.SHOW_TEXT), new Range(), []];
@@ -149,7 +149,7 @@ fn check(browser: &Browser) -> Result<Vec<String>> {
     Ok(serde_json::from_value(browser.run(script, &[])?)?)
 }
 
-fn save_picture(browser: &Browser, path: &str) -> Result<()> {
+pub(super) fn save_picture(browser: &Browser, path: &str) -> Result<()> {
     let picture =
         browser.devtools("Page.captureScreenshot", &json!({ "captureBeyondViewport": true }))?;
     let bytes =

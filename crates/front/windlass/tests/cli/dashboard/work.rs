@@ -22,7 +22,7 @@ fn a_command_is_submitted_watched_explained_and_canceled() -> Result<()> {
     );
     browser.fill("Command", &script)?;
     browser.fill("CPUs", "x")?;
-    browser.until_shown("cpus: ")?;
+    browser.until_shown("CPUs: ")?;
     assert_eq!(browser.run("return document.body.innerText.includes('(line')", &[])?, false);
     browser.fill("CPUs", &format!("{BACKSPACE}4"))?;
     browser.until_shown("can run now on alpha")?;

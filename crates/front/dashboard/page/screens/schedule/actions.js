@@ -1,0 +1,66 @@
+// What can be done with a schedule.
+
+import { nodeTime, Problem, post } from "../../lib/api.js";
+import { Action } from "../../parts/action.js";
+import { Backfill } from "../../parts/backfill.js";
+import { Field } from "../../parts/basics.js";
+import { html, useRef } from "../../vendor/preact.js";
+
+const WHICH = [
+  ["", "all"],
+  ["failed", "those that have failed"],
+  ["missed", "those that did not run"],
+  ["unfinished", "all that have not succeeded"],
+];
+
+const JOBS = [
+  ["", "only this one"],
+  ["yes", "also those that wait for it"],
+];
+
+const OVERLAP = [
+  ["", "do as the schedule says"],
+  ["yes", "run beside it"],
+];
+
+/** A request whose answer was lost is repeated with the time at which it was first sent, so it starts one tick. */
+function RunNow({ id }) {
+  const sent = useRef({});
+  async function send({ force, reason }, key) {
+    const unless_since = sent.current.key === key ? sent.current.at : null;
+    if (!unless_since) sent.current = { key, at: await nodeTime() };
+    const { tick } = await post(["schedules", id, "run"], { force: Boolean(force), reason, unless_since });
+    if (tick && tick.outcome !== "ran") {
+      const detail = `The tick did not run: ${[tick.outcome, tick.reason].filter(Boolean).join(", ")}.`;
+      throw new Problem(409, { detail, hint: tick.run && `Run ${tick.run} has not ended.` });
+    }
+  }
+  return html`<${Action} label="Run now" title=${`Run ${id} now?`} send=${send}>
+    <${Field} label="If another run has not ended" name="force" choices=${OVERLAP} wide />
+  <//>`;
+}
+
+/** The node reads the dates, in the zone of the schedule. */
+function ticksOf({ from, to, which, downstream }) {
+  if (!from && !which) return undefined;
+  const range = { from: from || null, to: to || null, local: true };
+  return { ...range, ...(which && { [which]: true }), downstream: Boolean(downstream) };
+}
+
+export function Actions({ schedule: { id, zone, paused, backfill }, params, isAwaited }) {
+  const change = (verb, body) => (values) => post(["schedules", id, verb], { ...values, ...body });
+  const fields = ({ which, downstream }) => html`
+    <${Field} label="From" name="from" placeholder="3d, or 2026-11-20" hint=${`In ${zone}.`} required=${!which} wide />
+    <${Field} label="To" name="to" placeholder="now" wide />
+    <${Field} label="Ticks" name="which" choices=${WHICH} value=${which} wide />
+    ${isAwaited && html`<${Field} label="Jobs" name="downstream" choices=${JOBS} value=${downstream} wide />`}`;
+  const verb = paused ? "Resume" : "Pause";
+  return html`<${Action} label=${verb} title=${`${verb} ${id}?`} send=${change(verb.toLowerCase())} />
+    <${RunNow} id=${id} />
+    <${Backfill} label="Backfill" title=${`Run past ticks of ${id}`} ...${{ id, params, ticksOf }}>${fields}<//>
+    ${
+      backfill > 0 &&
+      html`<${Action} label="Cancel backfill" title="Drop the ticks that have not started, also downstream?" isHarmful
+      send=${change("backfill", { cancel: true })} />`
+    }`;
+}

@@ -1,0 +1,185 @@
+//! What the node answers before and after a button is pressed, and which commands have a button.
+
+use std::path::Path;
+
+use super::*;
+use crate::jobs::days::with_waiting_report;
+use crate::jobs::{apply, line};
+use crate::node::{Home, until};
+
+/// The commands that change no run, schedule or node, by their first words.
+const OTHER_COMMANDS: &str = "ps, tasks, status, graph, why, logs, results, artifact, wait, plan, job ls, \
+    job show, job versions, job schema, schedule ls, schedule preview, schedule history, schedule ticks, import, \
+    secret, trigger ls, trigger history, alert, lock, share, quota, usage, simulate, history, events, node ls, \
+    node status, pool, cluster, doctor, top, ui, login, logout, whoami, access, token, audit, config, version, \
+    completions, slurm, help";
+
+fn post(node: &Node, path: &str, body: &str) -> (u16, Value) {
+    call(node.api(), &node.token(), &format!("/v1/{path}"), Some(body))
+}
+
+/// The text of all files below a directory.
+fn sources(dir: &Path) -> String {
+    let paths = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
+    let text = |path: &Path| std::fs::read_to_string(path).unwrap();
+    paths.map(|path| if path.is_dir() { sources(&path) } else { text(&path) }).collect()
+}
+
+#[test]
+fn each_action_of_the_command_line_has_a_button_or_is_listed_as_missing() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..");
+    let read = |path: &str| std::fs::read_to_string(root.join(path)).unwrap();
+    let guide = read("docs/guides/dashboard.md");
+    let (_, section) = guide.split_once("## Actions").unwrap();
+    let section = section.split("\n## ").next().unwrap();
+
+    let page = sources(&root.join("crates/front/dashboard/page"));
+    for row in section.lines().filter(|row| row.starts_with("| `")) {
+        let buttons = Vec::from_iter(row.split('*').skip(1).step_by(2));
+        assert!(!buttons.is_empty(), "{row}");
+        for button in buttons {
+            let labels = [format!("\"{button}\""), format!(">{button}<")];
+            assert!(labels.iter().any(|label| page.contains(label)), "no button `{button}`");
+        }
+    }
+
+    // Another test keeps the reference equal to the program.
+    let reference = read("docs/reference/command-line.md");
+    let headings = reference.lines().filter_map(|line| line.strip_prefix("## `windlass "));
+    let commands = Vec::from_iter(headings.map(|rest| rest.trim_end_matches('`')));
+    assert!(commands.contains(&"schedule run"), "{commands:?}");
+    let is_below = |command: &str, outer: &str| command.starts_with(&format!("{outer} "));
+    for command in &commands {
+        let is_group = commands.iter().any(|other| is_below(other, command));
+        let is_other =
+            OTHER_COMMANDS.split(", ").any(|other| other == *command || is_below(command, other));
+        assert!(
+            is_group || is_other || section.contains(&format!("`{command}`")),
+            "name `{command}` under \"Actions\" in the guide of the dashboard, or in `OTHER_COMMANDS`"
+        );
+    }
+}
+
+#[test]
+fn an_action_counts_the_elements_that_it_reaches() {
+    let node = Home::new().up();
+    let file = "tasks:
+- {name: first, script: 'sleep 600', array: 1-20, needs: [gate]}
+- {name: gate, approval: true}
+- {name: second, script: 'true', array: 1-20, needs: ['first[*]']}
+finally: [{name: clean, script: 'true'}]";
+    let (status, submitted) = post(&node, "runs", file);
+    assert_eq!(status, 201, "{submitted}");
+    let reach =
+        |query: &str, action: &str| get(&node, &format!("runs/1/actions?{query}"))[action].take();
+    assert_eq!(reach("select=first%5B5%5D", "cancel"), 1);
+    assert_eq!(reach("select=first", "cancel"), 20);
+    assert_eq!(
+        get(&node, "runs/1/actions"),
+        json!({ "cancel": 41, "move": null, "hold": 42, "release": null, "priority": 42, "rerun": null, "params": {} })
+    );
+
+    windlass(&node, "cancel 1", "");
+    node.windlass(&["wait", "1"]);
+    assert_eq!(reach("", "cancel"), Value::Null);
+    assert_eq!(reach("select=first%5B5%5D", "rerun"), 3);
+    assert_eq!(reach("", "rerun"), 42);
+}
+
+#[test]
+fn a_repeated_request_for_a_tick_starts_no_other() {
+    let node = Home::new().up();
+    let job = "{name: slow, schedule: {cron: '0 0 29 2 *', overlap: queue_all}, tasks: [{approval: true}]}";
+    apply(&node, job);
+    let request = |since: &str| {
+        let (status, mut answer) =
+            post(&node, "schedules/slow/run", &json!({ "unless_since": since }).to_string());
+        assert_eq!(status, 200, "{answer}");
+        answer["tick"]["run"].take()
+    };
+    let [past, future] = ["2020-01-01T00:00:00Z", "2200-01-01T00:00:00Z"];
+    assert_eq!([request(past), request(past)], [1, 1]);
+    assert_eq!([request(future), request(past)], [Value::Null, Value::Null]);
+    let schedule = get(&node, "schedules/slow")["schedules"][0].take();
+    assert_eq!((&schedule["running"], &schedule["waiting"]), (&json!([1]), &json!(1)));
+}
+
+#[test]
+fn a_plan_is_refused_where_a_submission_is() {
+    let node = Home::new().up();
+    windlass(&node, "quota set --default --runs 0", "");
+    for (task, status, why) in [
+        ("resources: {cpus: 1.2.3}", 422, "tasks[0].resources.cpus: "),
+        ("resources: {cpus: 9999}", 422, "tasks[0].resources.cpus: "),
+        (
+            "resources: {memory: 512}",
+            422,
+            "tasks[0].resources.memory: no program runs in 512 bytes",
+        ),
+        ("secrets: [UNKNOWN]", 422, "UNKNOWN"),
+        ("name: fine", 409, "allows no runs"),
+    ] {
+        let file = format!("tasks: [{{script: 'true', {task}}}]");
+        let planned = post(&node, "plan", &file);
+        assert_eq!(planned, post(&node, "runs", &file));
+        assert!(planned.0 == status && planned.1.to_string().contains(why), "{planned:?}");
+    }
+}
+
+#[test]
+fn the_audit_log_is_filtered_by_a_bare_name() {
+    let node = Home::new().up();
+    for name in ["sam", "samuel"] {
+        let create = format!("token create {name} --role submitter --run-as @node");
+        let job = "tasks: [{approval: true}]";
+        assert_eq!(call(node.api(), &windlass(&node, &create, ""), "/v1/runs", Some(job)).0, 201);
+    }
+    let changes = line(&node, "audit --actor sam --json").json()["changes"].take();
+    assert_eq!((&changes[0]["actor"], &changes[1]), (&json!("token:sam"), &Value::Null));
+
+    let offered = get(&node, "audit/filters");
+    for (list, value) in [("actors", "token:samuel"), ("actions", "mark-ticks")] {
+        assert!(offered[list].as_array().unwrap().contains(&value.into()), "{offered}");
+    }
+}
+
+#[test]
+fn a_pipeline_has_each_job_after_those_that_it_waits_for() {
+    let node = with_waiting_report();
+    let hourly = "name: archive
+schedule: {cron: '0 */12 * 3 *', zone: America/Los_Angeles, period: begun, until: 2026-04-01, wait_for: [report]}
+tasks: [{script: 'true'}]";
+    apply(&node, hourly);
+    windlass(&node, "schedule backfill archive --from 2026-03-02 --to 2026-03-02", "");
+    let rows = |query: &str| {
+        let pipeline = get(&node, &format!("pipeline?{query}"));
+        let row = |schedule: &Value| {
+            let days = schedule["days"].as_object().unwrap().iter();
+            let days = days.map(|(day, one)| {
+                format!("{} {}×{}", &day[8..], one["count"], one["tick"]["state"])
+            });
+            format!("{}: {}", schedule["schedule"], Vec::from_iter(days).join(", "))
+                .replace('"', "")
+        };
+        Vec::from_iter(pipeline["schedules"].as_array().unwrap().iter().map(row))
+    };
+
+    let expected = [
+        "daily: 01 1×succeeded, 02 1×failed, 03 1×failed, 04 1×succeeded",
+        "report: 01 1×succeeded, 02 1×waiting, 03 1×waiting, 04 1×succeeded",
+        "archive: 02 2×waiting",
+    ];
+    until(|| (rows("job=report") == expected).then_some(()));
+    assert_eq!(
+        rows("job=archive&to=2026-03-01"),
+        ["daily: 01 1×succeeded", "report: 01 1×succeeded", "archive: "]
+    );
+    assert_eq!(call(node.api(), &node.token(), "/v1/pipeline?job=none", None).0, 404);
+
+    windlass(&node, "schedule mark daily 2025-03-01 --to 2025-03-31 --reason old", "");
+    let latest = get(&node, "pipeline?job=daily");
+    assert_eq!(
+        (&latest["days"][0], &latest["earlier"]),
+        (&json!("2025-03-05"), &json!("2025-03-04"))
+    );
+}
