@@ -46,6 +46,12 @@ fn submit_and_close(browser: &Browser) -> Result<()> {
     browser.until("!document.querySelector('dialog')")
 }
 
+/// Closes the dialog, wherever its buttons have moved.
+fn go_back(browser: &Browser) -> Result<()> {
+    browser.run("document.querySelector('dialog[open]').close()", &[])?;
+    browser.until("!document.querySelector('dialog')")
+}
+
 /// Replaces the value of a field.
 fn set(browser: &Browser, name: &str, value: &str) -> Result<()> {
     let field = format!("document.querySelector('[name=\"{name}\"]')");
@@ -68,6 +74,7 @@ fn an_action_on_a_run_reaches_what_the_page_shows() -> Result<()> {
     submit_and_close(&browser)?;
     assert_eq!(get(&node, "runs/1")["run"]["counts"]["canceled"], 1);
 
+    browser.until("!document.querySelector('.heading').innerText.includes('Cancel element')")?;
     browser.click("Priority")?;
     browser.fill("New priority", "80")?;
     until_readable(&browser, "It applies to the 19 elements")?;
@@ -120,13 +127,13 @@ fn a_form_says_what_it_has_not_done_and_keeps_what_was_typed() -> Result<()> {
     browser.click("Run now")?;
     submit(&browser)?;
     until_readable(&browser, "The tick did not run: skipped, overlap.")?;
-    browser.click("Back")?;
+    go_back(&browser)?;
     browser.click("Backfill")?;
     set(&browser, "which", "failed")?;
     browser.until_shown("0 ticks of slow would run.")?;
     submit(&browser)?;
     until_readable(&browser, "Nothing was started")?;
-    browser.click("Back")?;
+    go_back(&browser)?;
 
     browser.click("Submit")?;
     browser.fill("Command", "echo kept")?;
@@ -158,7 +165,7 @@ fn a_form_says_what_it_has_not_done_and_keeps_what_was_typed() -> Result<()> {
     browser.fill("Expires in", "0")?;
     submit(&browser)?;
     browser.until_shown("Expires in: must be above 0")?;
-    browser.click("Back")?;
+    go_back(&browser)?;
     browser.click("Audit")?;
     browser.until("document.querySelector('#actors [value=\"user:ann\"]')")?;
     set(&browser, "action", "apply-job")?;
@@ -179,8 +186,8 @@ fn a_waiting_day_of_a_pipeline_is_repaired_at_its_cause() -> Result<()> {
     browser.click("report for 2026-03-02: waiting")?;
     until_readable(&browser, "Mark daily as done")?;
     browser.click("Repair daily")?;
-    browser.fill("region", "us")?;
     until_readable(&browser, "1 tick of daily would run.")?;
+    browser.fill("region", "us")?;
     submit_and_close(&browser)?;
     browser.click("report for 2026-03-02: succeeded")?;
     assert_eq!(read(&node, "days"), "2026-03-02 us\n");

@@ -11,6 +11,7 @@ fn failed_days_are_found_and_repaired_and_dates_are_those_of_the_schedule() -> R
     browser.until_shown("daily: 2 ticks failed")?;
     browser.click("2026-03-02 23:30")?;
     browser.click("Rerun all")?;
+    browser.until("document.querySelector('[name=\"param.region\"]')")?;
     browser.run("document.querySelector('[name=\"param.region\"]').value = 'us'", &[])?;
     browser.run("document.querySelector('dialog[open] form').requestSubmit()", &[])?;
     browser.until_shown("Rerun of")?;

@@ -78,6 +78,7 @@ tasks:
 
     apply(&node, &job("true"));
     browser.click("Rerun failed")?;
+    browser.until("document.querySelector('dialog [role=status] b')")?;
     browser.fill("Version", "2")?;
     browser.click("Rerun failed")?;
     browser.until(

@@ -42,8 +42,10 @@ fn logged_in(node: &Node) -> Result<Browser> {
 /// Clicks a button, and the same in its dialog.
 pub(crate) fn confirm(browser: &Browser, name: &str) -> Result<()> {
     browser.click(name)?;
-    browser.until("document.querySelector('dialog[open]')")?;
-    browser.click(name)?;
+    // A click by the mouse could miss it, since it moves when the node has said what it would do.
+    let button = "document.querySelector('dialog[open] form > .actions > :last-child')";
+    browser.until(&format!("{button}?.textContent === {}", json!(name)))?;
+    browser.run(&format!("{button}.click()"), &[])?;
     browser.until("!document.querySelector('dialog')")
 }
 
