@@ -42,7 +42,7 @@ pub struct Parts {
     pub events: Arc<Ring>,
     pub metrics: Arc<Metrics>,
     pub traces: Option<Arc<Traces>>,
-    pub token_uses: TokenUses,
+    pub token_uses: Arc<TokenUses>,
     /// The users of this machine, with the names of their groups.
     pub directory: users::Directory,
     pub provider: crate::access::ProviderCache,

@@ -147,6 +147,7 @@ pub(super) async fn start(
     spawn_upkeep(&config, &parts, info.node);
     spawn_files_upkeep(&parts);
     spawn_retention(&parts);
+    spawn_until_stopped(&parts, "token-uses", parts.token_uses.clone().keep_saved());
     spawn_repair(&parts, publish);
     spawn_cluster(&config, data_dir, &parts, announcement());
     spawn_leader_hook(&config, &parts, &api);

@@ -40,6 +40,7 @@ use node_cluster::read::StateReader;
 use node_cluster::repair::{Kept, Repair};
 use node_cluster::session::SessionServer;
 use node_services::parts::{Parts, Stores};
+use node_services::token_uses::TokenUses;
 use query::{HistoryReader, View};
 use segments::Store;
 use tokio::sync::{mpsc, watch};
@@ -139,7 +140,7 @@ pub(super) fn build_parts(
         events: Arc::default(),
         metrics,
         traces: traces.map(Arc::new),
-        token_uses: Default::default(),
+        token_uses: TokenUses::open(data_dir),
         provider: Default::default(),
         directory: users::Directory::with_group_names(),
         running: Arc::default(),
