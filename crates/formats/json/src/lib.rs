@@ -130,7 +130,7 @@ pub use registered::{
 };
 pub use results::{ResultRow, Results};
 pub use retries::{Backoff, Conditions, FailureClass, Retries};
-pub use run::{Ended, EndedOf, Ends, Parent, Run, RunPage, RunStatus, counts};
+pub use run::{Ended, EndedOf, Ends, Parent, Run, RunPage, RunStatus, counts, shown_state};
 pub use schedule::{ClockChange, SchedulePreview, Tick};
 pub use schema::{CommandSchema, schemas};
 pub use secret::SetSecret;

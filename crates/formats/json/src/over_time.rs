@@ -48,6 +48,8 @@ pub struct LatestRun {
     pub run: u64,
     /// Its state as a whole.
     pub state: String,
+    /// The state that `ps` shows for it.
+    pub shown_state: String,
     /// Whether it is held.
     pub held: bool,
     /// Whether a task of it waits for a person.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model::JobSpec;
+use model::{JobSpec, TaskState};
 use proto::{api, job};
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -35,6 +35,10 @@ pub struct Run {
     /// `timed_out`, `lost`, `dead`, `canceled`, `succeeded`.
     #[schema(example = "running")]
     pub state: String,
+    /// What `ps` and the dashboard show instead of `state`: `held`, `running`, `started`, `approval`, `retrying` or
+    /// `waiting`. Left out if they show `state`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub shown_state: Option<String>,
     /// The number of its elements.
     pub elements: u64,
     /// The number of elements in each state; only states that occur.
@@ -108,6 +112,7 @@ impl From<&api::RunSummary> for Run {
                 .collect(),
             owner: text(&run.owner),
             state: run.state.clone(),
+            shown_state: text(shown_state(run)).filter(|shown| *shown != run.state),
             elements: run.elements,
             counts: counts(&run.counts),
             command: run.command.clone(),
@@ -121,6 +126,31 @@ impl From<&api::RunSummary> for Run {
             details_hidden: run.details_hidden,
             awaiting_retry: (run.awaiting_retry > 0).then_some(run.awaiting_retry),
         }
+    }
+}
+
+/// The state of a run in lists. For one of which nothing is running, it says what that is due to.
+pub fn shown_state(run: &api::RunSummary) -> &str {
+    let queued = run.counts.iter().find(|count| count.state == TaskState::Queued);
+    let queued = queued.map_or(0, |count| count.count);
+    let has_ended = |count: &api::StateCount| {
+        count.count > 0 && count.state.parse().is_ok_and(TaskState::is_final)
+    };
+    let has_begun = run.started_us > 0 && run.counts.iter().any(has_ended);
+    match run.state.parse() {
+        Ok(TaskState::Queued | TaskState::Scheduled) if run.held.is_some() => "held",
+        // The starts of short attempts are reported only with their ends.
+        Ok(TaskState::Scheduled) if has_begun => "running",
+        Ok(TaskState::Queued) if queued > run.awaiting_retry && has_begun => "started",
+        Ok(TaskState::Queued) if queued > run.awaiting_retry => "queued",
+        Ok(TaskState::Queued) if !run.awaiting_approval.is_empty() => "approval",
+        Ok(TaskState::Queued) if run.awaiting_retry > 0 => "retrying",
+        Ok(TaskState::Queued)
+            if run.counts.iter().any(|count| count.state == TaskState::Waiting) =>
+        {
+            "waiting"
+        }
+        _ => &run.state,
     }
 }
 

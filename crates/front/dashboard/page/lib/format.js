@@ -108,9 +108,8 @@ export function printable(text) {
 export const shellLine = (command) =>
   command.map((word) => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`)).join(" ");
 
-/** The state that is shown for a run: what it needs of a person comes first. */
-export const stateOfRun = (run) =>
-  run.repaired_by ? "repaired" : run.awaiting_approval ? "approval" : run.held ? "held" : run.state;
+/** The state of a run as in `windlass ps`, which has a repair in another column. */
+export const stateOfRun = (run) => (run.repaired_by ? "repaired" : (run.shown_state ?? run.state));
 
 const LATER = ["stopping", "unknown", "running", "scheduled", "queued", "waiting"];
 

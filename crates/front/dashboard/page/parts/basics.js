@@ -57,6 +57,10 @@ export function Loaded({ live: { data, error }, children }) {
 export const State = ({ state, text = format.words(state) }) =>
   html`<span class="state" data-state=${state}>${text}</span>`;
 
+/** The state of a node, with its reason below. */
+export const NodeState = ({ state, reason }) =>
+  html`<${State} state=${state} />${reason && html`<div><small><${Message} text=${reason} /></small></div>`}`;
+
 /** The share of each state, and the numbers. Only where it is narrow does a line break within one of them. */
 export const Counts = ({ counts, isNarrow }) => html`<span class="counts">
   <span class="bar" aria-hidden="true">

@@ -25,7 +25,9 @@ const COLUMNS = [
 ];
 
 export default function Alerts({ query: { job } }) {
-  const empty = html`There has been no alert. <code>windlass help alerts</code> shows how to get them.`;
+  const empty = job
+    ? "No alert matches."
+    : html`There has been no alert. <code>windlass help alerts</code> shows how to get them.`;
   return html`<${Heading} title="Alerts" />
     <search class="filters"><${Filter} label="Job" name="job" /></search>
     <${Loaded} live=${useLive(() => get(["alerts"], { job, limit: 200 }), [job], { everyMs: EVERY_MS })}>

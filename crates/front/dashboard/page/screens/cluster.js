@@ -3,7 +3,8 @@
 import { get } from "../lib/api.js";
 import { bytes, count, number, printable } from "../lib/format.js";
 import { useLive } from "../lib/live.js";
-import { Ago, Facts, Heading, Loaded, Message, Section, State, Table } from "../parts/basics.js";
+import { withAbsences } from "../lib/nodes.js";
+import { Ago, Facts, Heading, Loaded, Message, NodeState, Section, State, Table } from "../parts/basics.js";
 import { html } from "../vendor/preact.js";
 
 /** A voter that falls silent changes nothing in the journal. */
@@ -13,7 +14,7 @@ const ROWS = 200;
 
 const COLUMNS = [
   ["Member", ({ name, drained }) => html`<b>${name}</b>${drained && html`<small> drained</small>`}`],
-  ["State", ({ state }) => state && html`<${State} state=${state} />`],
+  ["State", ({ state, node }) => (state ? html`<${State} state=${state} />` : node && NodeState(node))],
   ["Roles", ({ roles }) => roles.replace(",", ", ")],
   ["Vote", ({ vote }) => vote],
   ["Behind", ({ behind }) => behind, "number"],
@@ -46,7 +47,7 @@ const Etcd = ({ outage, warnings, endpoints }) => html`<${Section} title="etcd">
   <${Table} columns=${ENDPOINTS} rows=${endpoints} isStacked />
 <//>`;
 
-function Body({ cluster, status }) {
+function Body({ cluster, status, nodes = [] }) {
   const facts = {
     Survives: status.survives,
     Missing: status.missing.length > 0 && status.missing.map((line) => html`<div>${printable(line)}</div>`),
@@ -60,7 +61,10 @@ function Body({ cluster, status }) {
     Term: status.term,
     "Journal entries": number(status.applied),
   };
-  const rows = status.members.filter(({ roles }) => status.members.length <= ROWS || roles.includes("control"));
+  const listed = status.members.filter(({ roles }) => status.members.length <= ROWS || roles.includes("control"));
+  // Only control nodes have a state as members.
+  const workerOf = ({ id, roles }) => roles.includes("worker") && nodes.find((node) => node.id === id);
+  const rows = listed.map((member) => ({ ...member, node: workerOf(member) }));
   const workers = status.members.length - rows.length;
   return html`<${Facts} facts=${facts} />
     <${Section} title="Members">
@@ -73,9 +77,10 @@ function Body({ cluster, status }) {
 export default function Cluster() {
   // Only the members are known during an outage.
   const cluster = useLive(() => get(["cluster"]), [], { isFinal: () => true }).data;
+  const nodes = useLive(async () => withAbsences((await get(["nodes"])).nodes), [], { everyMs: EVERY_MS }).data;
   const load = () => get(["cluster", "members"]);
   return html`<${Heading} title="Cluster" />
     <${Loaded} live=${useLive(load, [], { everyMs: EVERY_MS })}>
-      ${(status) => html`<${Body} cluster=${cluster} status=${status} />`}
+      ${(status) => html`<${Body} cluster=${cluster} status=${status} nodes=${nodes} />`}
     <//>`;
 }

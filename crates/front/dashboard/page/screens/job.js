@@ -1,13 +1,13 @@
 // A job over time: its latest runs, its graph, and a form to run it. Runs that only share a name have this too.
 
 import { get, post } from "../lib/api.js";
-import { printable } from "../lib/format.js";
+import { cause, printable } from "../lib/format.js";
 import { useLive } from "../lib/live.js";
 import { hasJob, hasRole, isOnlyForJobs, login } from "../lib/login.js";
 import { go, link } from "../lib/route.js";
 import { allTasks, neededNames } from "../lib/tasks.js";
 import { Action } from "../parts/action.js";
-import { Ago, Empty, Facts, Field, Filter, Heading, Loaded, Section, Tabs } from "../parts/basics.js";
+import { Ago, Empty, Facts, Field, Filter, Heading, Loaded, Section, State, Tabs } from "../parts/basics.js";
 import { Graph } from "../parts/graph.js";
 import { changedParams, ParamField } from "../parts/params.js";
 import { RunTable } from "../parts/run-table.js";
@@ -61,9 +61,15 @@ function Start({ id, version, definition }) {
 const jobLinks = (names) =>
   names?.map((name, at) => html`${at > 0 && ", "}<a href=${link(["jobs", name])}>${name}</a>`);
 
+function Paused({ schedules }) {
+  const text = schedules.every(({ paused }) => paused) ? "paused" : "partly paused";
+  return schedules.some(({ paused }) => paused) && html`<${State} state="paused" text=${text} />`;
+}
+
 function JobFacts({ id, registered }) {
   const { job, definition, schedules = [], upstream, downstream } = registered ?? {};
   const failing = schedules.filter(({ failed }) => failed);
+  const paused = schedules.filter((one) => one.paused);
   const facts = {
     Owner: job?.owner,
     Version: job?.version,
@@ -72,6 +78,8 @@ function JobFacts({ id, registered }) {
     Schedules:
       schedules.length > 0 &&
       schedules.map((one) => html`<div><a href=${link(["schedules", one.id])}>${one.description}</a></div>`),
+    Paused:
+      paused.length > 0 && paused.map((one) => html`<div>${printable(`${one.id}, by ${cause(one.paused)}`)}</div>`),
     "Next tick": job?.next_at && html`<${Ago} at=${job.next_at} />`,
     "Waits for": jobLinks(upstream),
     "Awaited by": jobLinks(downstream),
@@ -131,7 +139,7 @@ export default function Job({ id, rest: [tab], query }) {
   ];
   const isHidden = login.value.details === "own" && live.data?.job.owner !== login.value.owner;
   const mayStart = live.data && hasRole("submitter") && (hasJob(id) || !(isHidden || isOnlyForJobs()));
-  return html`<${Heading} title=${`Job ${id}`}>${mayStart && html`<${Start} id=${id} ...${live.data} />`}<//>
+  return html`<${Heading} title=${`Job ${id}`} beside=${live.data && html`<${Paused} schedules=${live.data.schedules} />`}>${mayStart && html`<${Start} id=${id} ...${live.data} />`}<//>
     ${live.data !== null && !isOnlyForJobs() && html`<${Tabs} label="Views of the job" tabs=${tabs} current=${current} />`}
     ${
       current !== "runs"

@@ -4,6 +4,7 @@ import { get, post } from "../lib/api.js";
 import { bytes, cause, count, parseDuration, printable, resources } from "../lib/format.js";
 import { useLive } from "../lib/live.js";
 import { hasRole } from "../lib/login.js";
+import { withAbsences } from "../lib/nodes.js";
 import { link } from "../lib/route.js";
 import { Action } from "../parts/action.js";
 import { Ago, Facts, Field, Heading, Loaded, Message, Section, State, Table, Took } from "../parts/basics.js";
@@ -82,8 +83,14 @@ function Body({ node, elements, reservation }) {
     <//>`;
 }
 
+async function load(id) {
+  const detail = await get(["nodes", id, "elements"]);
+  const [node] = await withAbsences([detail.node]);
+  return { ...detail, node };
+}
+
 export default function Node({ id }) {
-  const live = useLive(() => get(["nodes", id, "elements"]), [id], { everyMs: LOAD_EVERY_MS });
+  const live = useLive(() => load(id), [id], { everyMs: LOAD_EVERY_MS });
   return html`<${Heading} title=${`Node ${id}`} beside=${live.data && html`<${State} state=${live.data.node.state} />`}>
       ${live.data && hasRole("operator") && html`<${Actions} ...${live.data} />`}
     <//>

@@ -3,8 +3,21 @@
 import { get } from "../lib/api.js";
 import { count, printable, resources } from "../lib/format.js";
 import { useLive } from "../lib/live.js";
+import { withAbsences } from "../lib/nodes.js";
 import { linkWith } from "../lib/route.js";
-import { Ago, Facts, Filter, Heading, Loaded, Message, NodeLink, Section, State, Table } from "../parts/basics.js";
+import {
+  Ago,
+  Facts,
+  Filter,
+  Heading,
+  Loaded,
+  Message,
+  NodeLink,
+  NodeState,
+  Section,
+  State,
+  Table,
+} from "../parts/basics.js";
 import { LOAD_EVERY_MS, roomOf } from "../parts/room.js";
 import { html } from "../vendor/preact.js";
 
@@ -12,11 +25,7 @@ const ROWS = 200;
 
 const COLUMNS = [
   ["Node", ({ name }) => html`<${NodeLink} name=${name} />`],
-  [
-    "State",
-    ({ state, reason }) =>
-      html`<${State} state=${state} />${reason && html`<div><small><${Message} text=${reason} /></small></div>`}`,
-  ],
+  ["State", NodeState],
   ["Running", ({ running }) => running, "number"],
 ];
 
@@ -45,13 +54,18 @@ function Pool({ name, settings, machines, problem, failure, failures, retry_at, 
   <//>`;
 }
 
+async function load() {
+  const [{ nodes }, { pools }] = await Promise.all([get(["nodes"]), get(["pools"])]);
+  return { nodes: await withAbsences(nodes), pools };
+}
+
 export default function Nodes({ query: { match = "", all } }) {
   const matches = ({ name, state, labels }) =>
     [name, state, ...Object.entries(labels).map((label) => label.join("="))].some((text) => text.includes(match));
   return html`<${Heading} title="Nodes" />
     <search class="filters"><${Filter} label="Name, state or label" name="match" isInstant /></search>
-    <${Loaded} live=${useLive(() => Promise.all([get(["nodes"]), get(["pools"])]), [], { everyMs: LOAD_EVERY_MS })}>
-      ${([{ nodes }, { pools }]) => {
+    <${Loaded} live=${useLive(load, [], { everyMs: LOAD_EVERY_MS })}>
+      ${({ nodes, pools }) => {
         const found = nodes.filter(matches);
         return html`<${Table} columns=${[...COLUMNS, ...roomOf(nodes)]} rows=${all ? found : found.slice(0, ROWS)} empty="No node matches." isStacked />
           ${!all && found.length > ROWS && html`<p class="pages"><a href=${linkWith({ all: true })}>Show all ${count(found.length, "node")}</a></p>`}

@@ -1,22 +1,27 @@
-// What waits for a node: whose it is, what it needs, when it is expected to start, and why it waits.
+// What waits for a node, or for something else: whose it is, what it needs, when it is expected to start, and why.
 
-import { get } from "../lib/api.js";
+import { get, list } from "../lib/api.js";
 import { count, number, resources, sum } from "../lib/format.js";
 import { useLive } from "../lib/live.js";
 import { link } from "../lib/route.js";
-import { Ago, Empty, Heading, Loaded, NodeLink, Table, Took } from "../parts/basics.js";
+import { Ago, Empty, Heading, Loaded, NodeLink, Section, State, Table, Took } from "../parts/basics.js";
+import { RunState, titleOf } from "../parts/run-table.js";
 import { Why } from "../parts/why.js";
 import { html, useState } from "../vendor/preact.js";
 
 /** Each explanation is a request of its own, so it is made only when it is opened. */
-function Task({ run, name, task }) {
+function WhyItWaits(props) {
   const [isOpen, setOpen] = useState(false);
-  return html`<a href=${link(["runs", run, "tasks", task])}><b>${run}</b> ${name}${task !== "main" && ` / ${task}`}</a>
-    <details onToggle=${({ target }) => setOpen(target.open)}>
-      <summary>Why it waits</summary>
-      ${isOpen && html`<${Why} run=${run} select=${task} state="queued" />`}
-    </details>`;
+  return html`<details onToggle=${({ target }) => setOpen(target.open)}>
+    <summary>Why it waits</summary>
+    ${isOpen && html`<${Why} ...${props} />`}
+  </details>`;
 }
+
+const Task = ({ run, name, task, isRetrying }) => html`
+  <a href=${link(["runs", run, "tasks", task])}><b>${run}</b> ${name}${task !== "main" && ` / ${task}`}</a>
+  ${isRetrying && html` <${State} state="retrying" />`}
+  <${WhyItWaits} run=${run} select=${task} state="queued" />`;
 
 /** Only the task that is first for its nodes has a start, and each look is a request. */
 const LOOKED_UP_MAX = 12;
@@ -39,10 +44,11 @@ function expected(task, reservation, place) {
     <div><small>room is kept on ${nodes.map((name, at) => html`${at > 0 && ", "}<${NodeLink} name=${name} />`)}</small></div>`;
 }
 
-function Tasks({ tasks, groups, reservations, complete }) {
+function Tasks({ tasks, groups, reservations, complete, runs }) {
+  const isRetrying = (one) => runs.some(({ run, shown_state }) => run === one.run && shown_state === "retrying");
   const reservationOf = (one) => reservations.find(({ run, task }) => run === one.run && task === one.task);
   const columns = [
-    ["Run", (one) => html`<${Task} ...${one} />`, "grow"],
+    ["Run", (one) => html`<${Task} ...${one} isRetrying=${isRetrying(one)} />`, "grow"],
     ["Owner", ({ owner }) => owner, "tight"],
     ["Needs", (one) => `${one.gang ? `${one.gang} × ` : ""}${resources(one.resources)}`, "tight"],
     ["Elements", ({ elements }) => number(elements), "number"],
@@ -55,7 +61,33 @@ function Tasks({ tasks, groups, reservations, complete }) {
     ${all > listed && html`<${Empty}>Behind these: ${!complete && "at least "}${count(all - listed, "more element")}.<//>`}`;
 }
 
+const RUNS_MAX = 200;
+const BLOCKED = [
+  [
+    "Run",
+    (run) =>
+      html`<a href=${link(["runs", run.run])}><b>${run.run}</b> ${titleOf(run)}</a><${WhyItWaits} run=${run.run} />`,
+    "grow",
+  ],
+  ["State", (run) => html`<${RunState} run=${run} />`, "tight"],
+  ["Owner", ({ owner }) => owner, "tight"],
+  ["Submitted", ({ submitted_at }) => html`<${Ago} at=${submitted_at} />`, "tight"],
+];
+
+/** The runs of which no element is ready for a node. */
+function Blocked({ page: { entries, next } }) {
+  const runs = entries.filter(({ counts }) => !counts.queued);
+  if (!runs.length && !next) return null;
+  return html`<${Section} title="Waiting for a run, a time or a person">
+    ${next && html`<p class="muted">Only the latest ${number(entries.length)} queued runs are examined.</p>`}
+    <${Table} columns=${BLOCKED} rows=${runs} id=${({ run }) => run} empty="None of them." isStacked />
+  <//>`;
+}
+
 export default function Queue() {
+  const load = () => Promise.all([get(["queue"]), list(["runs"], "runs", { state: "queued", limit: RUNS_MAX })]);
   return html`<${Heading} title="Queue"><a href=${link(["runs"], { state: "queued" })}>Queued runs</a><//>
-    <${Loaded} live=${useLive(() => get(["queue"]), [], { everyMs: GUESS_MS })}>${(queue) => html`<${Tasks} ...${queue} />`}<//>`;
+    <${Loaded} live=${useLive(load, [], { everyMs: GUESS_MS })}>
+      ${([queue, page]) => html`<${Tasks} ...${queue} runs=${page.entries} /><${Blocked} page=${page} />`}
+    <//>`;
 }

@@ -133,7 +133,7 @@ fn table(runs: &[RunSummary], now_ms: u64) -> String {
                 "" => "-".to_owned(),
                 name => truncate(name, names),
             },
-            state(run).to_owned(),
+            json::shown_state(run).to_owned(),
             format!("{}/{}", done(run), run.elements),
             time::ago(now_ms, run.submitted_ms),
             took(run, now_ms),
@@ -150,28 +150,6 @@ fn table(runs: &[RunSummary], now_ms: u64) -> String {
 
     table.insert_owners(3, runs.iter().map(|run| &run.owner));
     table.render()
-}
-
-/// The state of a run in lists. For one of which nothing is running, it says what that is due to.
-pub(crate) fn state(run: &RunSummary) -> &str {
-    let queued = run.counts.iter().find(|count| count.state == TaskState::Queued);
-    let queued = queued.map_or(0, |count| count.count);
-    let has_begun = run.started_us > 0 && done(run) > 0;
-    match run.state.parse() {
-        Ok(TaskState::Queued | TaskState::Scheduled) if run.held.is_some() => "held",
-        // The starts of short attempts are reported only with their ends.
-        Ok(TaskState::Scheduled) if has_begun => "running",
-        Ok(TaskState::Queued) if queued > run.awaiting_retry && has_begun => "started",
-        Ok(TaskState::Queued) if queued > run.awaiting_retry => "queued",
-        Ok(TaskState::Queued) if !run.awaiting_approval.is_empty() => "approval",
-        Ok(TaskState::Queued) if run.awaiting_retry > 0 => "retrying",
-        Ok(TaskState::Queued)
-            if run.counts.iter().any(|count| count.state == TaskState::Waiting) =>
-        {
-            "waiting"
-        }
-        _ => &run.state,
-    }
 }
 
 /// What a run is for, and its tasks that need attention; or else its command.
@@ -254,7 +232,7 @@ mod tests {
         let check = |state: &str, is_held: bool, expected: &str| {
             let held = is_held.then(proto::job::Because::default);
             let run = RunSummary { state: state.into(), held, ..Default::default() };
-            assert_eq!(super::state(&run), expected);
+            assert_eq!(json::shown_state(&run), expected);
         };
         check("queued", true, "held");
         check("queued", false, "queued");
@@ -281,7 +259,7 @@ mod tests {
             (asking(run("running", &[("waiting", 1), ("running", 1)])), "running"),
             (run("queued", &[("waiting", 1)]), "waiting"),
         ] {
-            assert_eq!(state(&run), expected, "{run:?}");
+            assert_eq!(json::shown_state(&run), expected, "{run:?}");
         }
     }
 

@@ -100,6 +100,7 @@ pub(in crate::rest) async fn latest(
     let run = |run: &RunSummary| LatestRun {
         run: run.run,
         state: run.state.clone(),
+        shown_state: json::shown_state(run).to_owned(),
         held: run.held.is_some(),
         awaiting_approval: !run.awaiting_approval.is_empty(),
         submitted_at: rfc3339_ms(run.submitted_ms),

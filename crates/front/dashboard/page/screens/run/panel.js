@@ -2,19 +2,30 @@
 
 import { link, linkWith } from "../../lib/route.js";
 import { hasIndices } from "../../lib/tasks.js";
-import { Name } from "../../parts/basics.js";
+import { useValue } from "../../lib/value.js";
+import { Failure, Name } from "../../parts/basics.js";
 import { Output, useLines } from "../../parts/output.js";
 import { Why } from "../../parts/why.js";
 import { html, useLayoutEffect, useRef, useState } from "../../vendor/preact.js";
 import { Attempts, TakenOver, useElementNames } from "./elements.js";
 
+const WITHOUT_LINES = {
+  loading: "Loading…",
+  following: "No output so far.",
+  cut: "The output cannot be read now; trying again.",
+  complete: "No output.",
+};
+
 function Log({ run, task }) {
   const [lines, [follows, setFollows]] = [useLines(run.run, task.name), useState(true)];
+  const state = useValue(lines.state);
   const elementName = useElementNames(run, [task]);
   const nameOf = (source) => elementName(source) + (source.attempt > 1 ? `#${source.attempt}` : "");
   const rows = { length: lines.texts.length, line: (row) => row };
   const hrefOf = (line) => link(["runs", run.run, "log"], { task: task.name, line });
-  if (!rows.length) return html`<p class="muted">No output.</p><${TakenOver} run=${run.run} task=${task.name} />`;
+  if (state instanceof Error) return html`<${Failure} error=${state} />`;
+  if (!rows.length)
+    return html`<p class="muted">${WITHOUT_LINES[state]}</p><${TakenOver} run=${run.run} task=${task.name} />`;
   return html`<${Output} ...${{ lines, rows, follows, setFollows, nameOf, hrefOf }} />`;
 }
 

@@ -126,6 +126,8 @@ fn an_alert_that_does_not_arrive_a_silent_node_and_a_failing_pool_need_a_person(
     drop(worker);
     browser.until("[...document.querySelectorAll('.attention .state')].some((kind) => kind.innerText === 'node')")?;
     assert!(!browser.text()?.contains("Survives"));
+    browser.click("Cluster")?;
+    browser.until("document.querySelector('tbody [data-state=disconnected] + div small')")?;
     browser.click("Alerts")?;
     browser.until("document.querySelector('tbody')?.innerText.includes('backup')")?;
     browser.click("Nodes")?;

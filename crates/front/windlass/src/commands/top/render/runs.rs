@@ -141,7 +141,7 @@ fn row(run: &RunSummary, names: usize, now_ms: u64, optional: OptionalColumns) -
     let mut cells = vec![
         right(run.run.to_string()),
         Cell::from(name(run, names)),
-        Cell::from(state_span(ps::state(run))),
+        Cell::from(state_span(json::shown_state(run))),
         right(done(run)),
         right(ps::took(run, now_ms)),
     ];
