@@ -144,7 +144,7 @@ pub use summary::{
     Span, TaskSpans, Timeline, WaitingApproval,
 };
 pub use task::Task;
-pub use tick_state::{AwaitedTick, MarkTicks, TickStates, TickSummary};
+pub use tick_state::{AwaitedTick, MarkTicks, TickDays, TickStates, TickSummary};
 pub use token::{CreateToken, Revoke, RotateToken, Tokens};
 pub use tree::ParseError;
 pub use value::ParamValue;

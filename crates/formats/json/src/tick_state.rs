@@ -1,5 +1,7 @@
 //! The states of ticks, and marking ticks as done.
 
+use std::collections::BTreeMap;
+
 use model::instant::{rfc3339_local, rfc3339_seconds};
 use proto::api;
 use serde::{Deserialize, Serialize};
@@ -23,6 +25,17 @@ impl From<&api::ListTickStatesResponse> for TickStates {
             next_cursor: (page.next_to_ms > 0).then(|| page.next_to_ms.to_string()),
         }
     }
+}
+
+/// The ticks of a schedule, by the days of its zone.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub struct TickDays {
+    /// For each date that has ticks, their number in each state. Succeeded ticks that a person has marked count as
+    /// `marked`, and missing ones as `paused` or `skipped` if that is why.
+    #[schema(example = json!({ "2026-12-24": { "succeeded": 23, "failed": 1 } }))]
+    pub days: BTreeMap<String, BTreeMap<String, u64>>,
+    /// If the range has more than 20,000 ticks, the latest date of which not all are counted; otherwise `null`.
+    pub cut_off: Option<String>,
 }
 
 /// A tick with the state that it has now.

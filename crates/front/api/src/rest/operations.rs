@@ -11,7 +11,7 @@ use utoipa::OpenApi;
 use utoipa::openapi::HttpMethod;
 
 use super::state::Rest;
-use super::summary::{actions, changes, cluster, job, pipeline, preview, run};
+use super::summary::{actions, changes, cluster, days, job, pipeline, preview, run};
 use super::{
     access, alerts, audit, elements, events, files, graph, hold, job_file, jobs, lists, locks,
     logins, members, moves, nodes, output, pools, port, retention, runs, schedules, secrets,
@@ -75,6 +75,7 @@ operations! {
         alerts::remove_receiver, alerts::set_mail_server,
         audit::list, audit::filters,
         cluster::overview, cluster::queue, cluster::search, cluster::usage,
+        days::get,
         elements::find, elements::list, elements::tasks, elements::get,
         events::why,
         files::list, files::upload,

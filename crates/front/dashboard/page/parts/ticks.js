@@ -8,7 +8,7 @@ import { Ago, Message, RunLink, Section, State, Table } from "./basics.js";
 const WAITING = { approval: "approval", release: "held" };
 
 /** The state whose color a tick has. Those that the overview counts are `not_run`. */
-export function stateOf({ outcome, reason, run_state, run_waits_for, repaired_by, state, result }) {
+function stateOf({ outcome, reason, run_state, run_waits_for, repaired_by, state, result }) {
   if (result === "marked") return "marked";
   if (state === "stale") return "stale";
   if (state === "failed" && (repaired_by || run_state === "succeeded")) return "failed";

@@ -4,6 +4,7 @@
 //! results, and for old ones that it has summed up.
 
 mod backfill;
+mod days;
 mod downstream;
 mod marks;
 mod moved;
@@ -25,6 +26,7 @@ use crate::jobs::FoundJob;
 use crate::view::View;
 
 pub use backfill::{Selection, Wanted};
+pub use days::Days;
 pub use downstream::Downstream;
 pub use marks::Marks;
 pub use moved::{passed_ticks, postponed_ticks};

@@ -169,7 +169,7 @@ impl Ticks<'_> {
     }
 
     /// The entries of the job's ledger, latest first, also those from before a rename.
-    fn ledger(&self) -> impl Iterator<Item = TickRecord> {
+    pub(super) fn ledger(&self) -> impl Iterator<Item = TickRecord> {
         let filter = TickFilter { job: self.found.id.clone(), schedule: None };
         let mut before = None;
         let mut has_ended = false;

@@ -6,6 +6,7 @@
 pub(super) mod actions;
 pub(super) mod changes;
 pub(super) mod cluster;
+pub(super) mod days;
 pub(super) mod job;
 pub(super) mod pipeline;
 pub(super) mod preview;

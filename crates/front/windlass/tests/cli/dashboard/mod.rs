@@ -1,6 +1,7 @@
 //! The dashboard in a real Chromium, and the routes that it rests on.
 
 mod buttons;
+mod calendar;
 mod connections;
 mod days;
 mod failures;

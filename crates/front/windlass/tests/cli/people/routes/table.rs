@@ -87,6 +87,7 @@ pub(super) const REST: &[(&str, &str, Who)] = &[
     ("POST /v1/jobs/{job}/remove", "{}", DESTRUCTIVE),
     ("GET /v1/schedules", "", READERS),
     ("GET /v1/schedules/{schedule}", "", READERS),
+    ("GET /v1/schedules/{schedule}/days", "", READERS),
     ("GET /v1/schedules/{schedule}/ticks", "", READERS),
     ("POST /v1/schedules/{schedule}/pause", "{}", DESTRUCTIVE),
     // It asks for a signature, whatever the token.
