@@ -61,6 +61,7 @@ mod secret;
 mod settings;
 mod shape;
 mod sharing;
+pub mod sheet;
 mod signal;
 mod simulation;
 mod summary;
@@ -128,7 +129,7 @@ pub use registered::{
     AppliedJob, AppliedJobs, ChangeRequest, JobDetail, JobVersion, RegisteredJob, RegisteredJobs,
     StartJob,
 };
-pub use results::{ResultRow, Results};
+pub use results::{ResultColumn, ResultRow, ResultTable, ResultTableRow, Results};
 pub use retries::{Backoff, Conditions, FailureClass, Retries};
 pub use run::{Ended, EndedOf, Ends, Parent, Run, RunPage, RunStatus, counts, shown_state};
 pub use schedule::{ClockChange, SchedulePreview, Tick};

@@ -28,3 +28,40 @@ pub struct ResultRow {
     #[schema(value_type = Value)]
     pub result: Value,
 }
+
+/// The elements of a run, with a column for each field of their items and results.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub struct ResultTable {
+    /// Up to 16 fields of items, and then as many of results.
+    pub columns: Vec<ResultColumn>,
+    /// The elements, in the order that was asked for.
+    pub rows: Vec<ResultTableRow>,
+    /// `false` if there are more elements. Only the first 10,000, or about 32 MiB, are read and sorted.
+    pub complete: bool,
+    /// Whether some fields have no column.
+    pub more_fields: bool,
+}
+
+/// A field of items or of results.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub struct ResultColumn {
+    /// Its name, as in `windlass results`.
+    pub name: String,
+    /// Whether it is a field of results.
+    pub of_result: bool,
+    /// Whether each value is a number, `NaN` or missing.
+    pub numeric: bool,
+}
+
+/// An element in a table of results.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+pub struct ResultTableRow {
+    /// Its index in its array.
+    pub index: u32,
+    /// Its state.
+    pub state: String,
+    /// How long its last attempt ran, in milliseconds; `null` unless that has ended.
+    pub took_ms: Option<u64>,
+    /// For each column, its value as it was written; `null` if it has none.
+    pub values: Vec<Option<String>>,
+}

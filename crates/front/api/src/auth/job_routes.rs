@@ -43,6 +43,7 @@ const GET: [&str; 30] = [
     "/v1/runs/{id}/graph",
     "/v1/runs/{id}/timeline",
     "/v1/runs/{id}/reruns",
+    "/v1/runs/{id}/results",
     "/v1/runs/{id}/artifacts",
     "/v1/runs/{id}/artifacts/file",
     "/v1/runs/{id}/wait",

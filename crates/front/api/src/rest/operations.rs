@@ -11,7 +11,7 @@ use utoipa::OpenApi;
 use utoipa::openapi::HttpMethod;
 
 use super::state::Rest;
-use super::summary::{actions, changes, cluster, days, job, pipeline, preview, run};
+use super::summary::{actions, changes, cluster, days, job, pipeline, preview, results, run};
 use super::{
     access, alerts, audit, elements, events, files, graph, hold, job_file, jobs, lists, locks,
     logins, members, moves, nodes, output, pools, port, retention, runs, schedules, secrets,
@@ -98,6 +98,7 @@ operations! {
         pipeline::get,
         pools::list, pools::add, pools::remove,
         preview::get,
+        results::get,
         run::map, run::timeline, run::reruns, run::output_end, run::origins,
         runs::list, runs::get, runs::wait,
         schedules::list, schedules::get, schedules::ticks, schedules::pause,

@@ -1,4 +1,4 @@
-// Items and results of elements, which may be JSON objects.
+// Items of elements, which may be JSON objects.
 
 import { printable } from "./format.js";
 
@@ -6,11 +6,14 @@ import { printable } from "./format.js";
 const quoteNonNumbers = (text) =>
   text.replace(/"(?:[^"\\]|\\.)*"|(NaN|-?Infinity)/g, (found, word) => (word ? `"${word}"` : found));
 
+/** Keeps the digits of a number, of which a float may lose some. */
+const asWritten = (_, value, context) => (typeof value === "number" && context ? JSON.rawJSON(context.source) : value);
+
 /** Its fields as texts, or `undefined` if it has none. */
-export function fieldsOf(text) {
+function fieldsOf(text) {
   try {
     const field = ([name, value]) => [name, typeof value === "string" ? value : JSON.stringify(value)];
-    return text?.startsWith("{") ? Object.entries(JSON.parse(quoteNonNumbers(text))).map(field) : undefined;
+    return text?.startsWith("{") ? Object.entries(JSON.parse(quoteNonNumbers(text), asWritten)).map(field) : undefined;
   } catch {
     // It only begins like JSON.
     return undefined;

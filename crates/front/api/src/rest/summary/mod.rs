@@ -10,6 +10,7 @@ pub(super) mod days;
 pub(super) mod job;
 pub(super) mod pipeline;
 pub(super) mod preview;
+pub(super) mod results;
 pub(super) mod run;
 
 use std::fmt::Write as _;

@@ -1,7 +1,7 @@
 // One column of a sweep against another.
 
 import { printable } from "../../lib/format.js";
-import { numeric, sorted } from "../../lib/sheet.js";
+import { numeric } from "../../lib/sheet.js";
 import { Empty } from "../../parts/basics.js";
 import { useSize } from "../../parts/size.js";
 import { html, useRef } from "../../vendor/preact.js";
@@ -10,12 +10,13 @@ const [HEIGHT, LEFT, BOTTOM, INSET] = [280, 64, 28, 18];
 /** Positive numbers that differ by this factor get a logarithmic axis. */
 const LOGARITHMIC_FROM = 100;
 
+const byName = new Intl.Collator("en", { numeric: true }).compare;
 const label = (value) => String(Number(value.toPrecision(6)));
 
 /** Returns where a value is, from 0 to 1, and about `wanted` values to mark, each with its text. */
 function axisOf(column, wanted) {
-  if (!column.isNumeric) {
-    const names = [...new Set(sorted(column).map((at) => column.values[at]))].filter((name) => name !== undefined);
+  if (!column.numeric) {
+    const names = [...new Set(column.values)].filter((name) => name !== undefined).sort(byName);
     const places = new Map(names.map((name, at) => [name, (at + 0.5) / names.length]));
     const marked = names.filter((_, at) => at % Math.ceil(names.length / wanted) === 0);
     return {

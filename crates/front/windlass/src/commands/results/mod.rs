@@ -1,16 +1,15 @@
 //! `windlass results`: the items and results of the elements of a run, side by side.
 
 mod print;
-mod sheet;
 
 use client::{Client, Target};
+use json::sheet::{NoSuchColumn, Row, Sheet};
 use model::{Purpose, TaskState};
 use proto::api::ListElementsRequest;
 
 use super::filter;
 use crate::failure::Failure;
 use crate::show::out;
-use sheet::{Row, Sheet};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -23,6 +22,8 @@ is a JSON object, each field has a column. See `windlass help sweeps`.";
 
 /// The most that a node returns at once.
 const PAGE: u32 = 10_000;
+/// The most columns for the fields of items, and for those of results.
+const FIELDS_MAX: usize = 500;
 /// The most memory that the rows may take.
 const BYTES_MAX: usize = 1 << 30;
 
@@ -58,9 +59,9 @@ pub(crate) struct Args {
 pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     client::check_id(&args.id)?;
     let mut client = Client::connect(&target).await?;
-    let mut sheet = Sheet::new(fetch(&mut client, &args).await?);
+    let mut sheet = Sheet::new(fetch(&mut client, &args).await?, FIELDS_MAX);
     if let Some(column) = &args.sort {
-        sheet.sort(column, args.reverse)?;
+        sheet.sort(column, args.reverse).map_err(|NoSuchColumn| no_such_column(&sheet, column))?;
     }
     sheet.rows.truncate(args.limit.map_or(usize::MAX, |limit| limit as usize));
     if args.json {
@@ -75,6 +76,18 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         );
     }
     Ok(0)
+}
+
+fn no_such_column(sheet: &Sheet, column: &str) -> Failure {
+    let columns = sheet.columns().join(", ");
+    let hint = if column.starts_with('-') {
+        "`--sort COLUMN --reverse` puts the largest first".to_owned()
+    } else if sheet.has_results {
+        format!("there are {columns}")
+    } else {
+        format!("no element has a result yet; there are {columns}")
+    };
+    Failure::usage(format!("--sort: there is no column `{column}`")).hint(hint)
 }
 
 async fn fetch(client: &mut Client, args: &Args) -> Result<Vec<Row>, Failure> {

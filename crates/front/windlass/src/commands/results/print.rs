@@ -3,9 +3,9 @@
 use std::io::IsTerminal;
 
 use json::ResultRow;
+use json::sheet::{Row, STATE, Sheet, TOOK};
 use serde_json::Value;
 
-use super::sheet::{Row, STATE, Sheet, TOOK};
 use crate::failure::Failure;
 use crate::show::table::{printable, truncate, width};
 use crate::show::{color, out};
@@ -106,7 +106,7 @@ pub(super) fn json(rows: &[Row]) -> Result<(), Failure> {
             |text: &String| serde_json::from_str(text).unwrap_or_else(|_| text.as_str().into());
         text.as_ref().map_or(Value::Null, parsed)
     };
-    let line = |Row { id, state, took_ms, item, result }: &Row| {
+    let line = |Row { id, state, took_ms, item, result, .. }: &Row| {
         let row = ResultRow {
             id: id.clone(),
             item: value(item),

@@ -41,6 +41,7 @@ pub(super) const REST: &[(&str, &str, Who)] = &[
     ("GET /v1/runs/{id}/graph", "", READERS),
     ("GET /v1/runs/{id}/timeline", "", READERS),
     ("GET /v1/runs/{id}/reruns", "", READERS),
+    ("GET /v1/runs/{id}/results", "", READERS),
     ("GET /v1/runs/{id}/wait", "timeout=0", READERS),
     ("GET /v1/runs/{id}/why", "", READERS),
     ("GET /v1/runs/{id}/events", "after=0&follow=false", ALL),

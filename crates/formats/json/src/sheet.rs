@@ -1,37 +1,45 @@
-//! Gives each field of items and results a column, and sorts by one.
+//! Gives each field of items and results a column, and sorts by one: for `windlass results` and the dashboard.
 
 use std::cmp::Ordering;
 
 use model::results::fields;
 use proto::api::ElementStatus;
 
-use crate::failure::Failure;
+use crate::results::{ResultColumn, ResultTable, ResultTableRow};
 
-/// The most columns for the fields of items, and for those of results.
-const FIELDS_MAX: usize = 500;
 const ELEMENT: &str = "element";
 const ITEM: &str = "item";
-pub(super) const STATE: &str = "state";
-pub(super) const TOOK: &str = "took_ms";
+/// The column with the state of an element.
+pub const STATE: &str = "state";
+/// The column with the run time of its last attempt.
+pub const TOOK: &str = "took_ms";
 const RESULT: &str = "result";
 
 /// An element. Its fields stay text until they are needed, which takes much less memory.
 #[derive(Debug, Default)]
-pub(super) struct Row {
-    pub(super) id: String,
-    pub(super) state: String,
-    pub(super) took_ms: Option<u64>,
-    pub(super) item: Option<String>,
-    pub(super) result: Option<String>,
+pub struct Row {
+    /// Its id.
+    pub id: String,
+    /// Its index in its array.
+    pub index: u32,
+    /// Its state.
+    pub state: String,
+    /// How long its last attempt ran, if that has ended.
+    pub took_ms: Option<u64>,
+    /// Its item.
+    pub item: Option<String>,
+    /// The result of its last attempt.
+    pub result: Option<String>,
 }
 
 impl From<ElementStatus> for Row {
-    fn from(ElementStatus { id, state, item, mut attempts, .. }: ElementStatus) -> Row {
+    fn from(ElementStatus { id, index, state, item, mut attempts, .. }: ElementStatus) -> Row {
         let last = attempts.pop().filter(|last| last.started_us > 0 && last.ended_us > 0);
         let took_ms =
             last.as_ref().map(|last| last.ended_us.saturating_sub(last.started_us) / 1000);
         Row {
             id,
+            index,
             state,
             took_ms,
             item,
@@ -41,7 +49,8 @@ impl From<ElementStatus> for Row {
 }
 
 impl Row {
-    pub(super) fn bytes(&self) -> usize {
+    /// The memory that it takes.
+    pub fn bytes(&self) -> usize {
         let texts = [&self.id, &self.state].into_iter().chain(&self.item).chain(&self.result);
         size_of::<Row>() + texts.map(String::len).sum::<usize>()
     }
@@ -54,16 +63,25 @@ fn cells(text: Option<&str>) -> Vec<(String, String)> {
 }
 
 /// Rows with these columns: the element, the fields of items, state, time, and the fields of results.
-pub(super) struct Sheet {
-    pub(super) rows: Vec<Row>,
+#[derive(Debug)]
+pub struct Sheet {
+    /// The elements.
+    pub rows: Vec<Row>,
     of_items: Vec<String>,
     of_results: Vec<String>,
-    pub(super) has_results: bool,
-    pub(super) has_more_fields: bool,
+    /// Whether any has a result.
+    pub has_results: bool,
+    /// Whether some fields have no column.
+    pub has_more_fields: bool,
 }
 
+/// The column to sort by does not exist.
+#[derive(Debug)]
+pub struct NoSuchColumn;
+
 impl Sheet {
-    pub(super) fn new(rows: Vec<Row>) -> Sheet {
+    /// Items get up to `fields_max` columns, and results as many.
+    pub fn new(rows: Vec<Row>, fields_max: usize) -> Sheet {
         let mut names = [Vec::new(), Vec::new()];
         let mut has_more_fields = false;
         for row in &rows {
@@ -72,7 +90,7 @@ impl Sheet {
                     if names.contains(&name) {
                         continue;
                     }
-                    if names.len() < FIELDS_MAX {
+                    if names.len() < fields_max {
                         names.push(name);
                     } else {
                         has_more_fields = true;
@@ -86,7 +104,7 @@ impl Sheet {
     }
 
     /// A field whose name is taken is called `item.NAME` or `result.NAME`.
-    pub(super) fn columns(&self) -> Vec<String> {
+    pub fn columns(&self) -> Vec<String> {
         let named = |of: &str, name: &String, taken: &[String]| match name.as_str() {
             "" => of.to_owned(),
             ELEMENT | ITEM | STATE | TOOK | RESULT => format!("{of}.{name}"),
@@ -100,7 +118,7 @@ impl Sheet {
     }
 
     /// The values of a row, one for each column.
-    pub(super) fn values(&self, row: &Row) -> Vec<Option<String>> {
+    pub fn values(&self, row: &Row) -> Vec<Option<String>> {
         let pick = |names: &[String], text: &Option<String>| {
             let mut cells = cells(text.as_deref());
             let take = |name| Some(cells.remove(cells.iter().position(|(own, _)| own == name)?).1);
@@ -113,7 +131,7 @@ impl Sheet {
     }
 
     /// Numbers come first, then text, then rows without a value, whichever way they are sorted.
-    pub(super) fn sort(&mut self, column: &str, is_reversed: bool) -> Result<(), Failure> {
+    pub fn sort(&mut self, column: &str, is_reversed: bool) -> Result<(), NoSuchColumn> {
         let columns = self.columns();
         let find = |column: &str| columns.iter().position(|name| name == column);
         let mut found = find(column);
@@ -121,20 +139,11 @@ impl Sheet {
             found = find(TOOK);
         }
 
-        let Some(at) = found else {
-            let hint = if column.starts_with('-') {
-                "`--sort COLUMN --reverse` puts the largest first".to_owned()
-            } else if self.has_results {
-                format!("there are {}", columns.join(", "))
-            } else {
-                format!("no element has a result yet; there are {}", columns.join(", "))
-            };
-            return Err(Failure::usage(format!("--sort: there is no column `{column}`")).hint(hint));
-        };
+        let at = found.ok_or(NoSuchColumn)?;
 
         let rows = std::mem::take(&mut self.rows).into_iter().zip(0u32..);
         let key = |(row, position): (Row, u32)| match at {
-            0 => (Key::Number(position.into()), row),
+            0 => (Key::Number(position.into(), 0), row),
             _ => (Key::new(self.values(&row).swap_remove(at)), row),
         };
         let mut rows = Vec::from_iter(rows.map(key));
@@ -142,11 +151,40 @@ impl Sheet {
         self.rows = rows.into_iter().map(|(_, row)| row).collect();
         Ok(())
     }
+
+    /// Its JSON form, in which only the fields of items and results are columns.
+    pub fn table(&self, complete: bool) -> ResultTable {
+        let table_row = |row: &Row| ResultTableRow {
+            index: row.index,
+            state: row.state.clone(),
+            took_ms: row.took_ms,
+            values: self.only_fields(self.values(row)),
+        };
+        let rows = Vec::from_iter(self.rows.iter().map(table_row));
+
+        let column = |(at, name): (usize, String)| {
+            let is_text =
+                |row: &ResultTableRow| matches!(Key::new(row.values[at].clone()), Key::Text(_));
+            let numeric = !rows.iter().any(is_text);
+            ResultColumn { name, of_result: at >= self.of_items.len(), numeric }
+        };
+        let columns =
+            self.only_fields(self.columns()).into_iter().enumerate().map(column).collect();
+        ResultTable { columns, rows, complete, more_fields: self.has_more_fields }
+    }
+
+    /// Removes the element, the state and the time from a list with an entry for each column.
+    fn only_fields<T>(&self, mut all: Vec<T>) -> Vec<T> {
+        all.remove(0);
+        all.drain(self.of_items.len()..self.of_items.len() + 2);
+        all
+    }
 }
 
 #[derive(PartialEq, PartialOrd)]
 enum Key {
-    Number(f64),
+    /// The integer tells apart what is the same as a float.
+    Number(f64, i128),
     Text(String),
     Missing,
 }
@@ -154,10 +192,11 @@ enum Key {
 impl Key {
     fn new(value: Option<String>) -> Key {
         let Some(text) = value.filter(|text| text != "null") else { return Key::Missing };
-        text.parse().map_or(
-            Key::Text(text),
-            |n: f64| if n.is_nan() { Key::Missing } else { Key::Number(n) },
-        )
+        match text.parse::<f64>() {
+            Ok(number) if number.is_nan() => Key::Missing,
+            Ok(number) => Key::Number(number, text.parse().unwrap_or(number as i128)),
+            Err(_) => Key::Text(text),
+        }
     }
 
     fn compare(&self, other: &Key, is_reversed: bool) -> Ordering {
@@ -178,7 +217,7 @@ mod tests {
             result: (!result.is_empty()).then(|| (*result).to_owned()),
             ..Row::default()
         };
-        Sheet::new(results.iter().zip(0..).map(row).collect())
+        Sheet::new(results.iter().zip(0..).map(row).collect(), 10)
     }
 
     #[test]
