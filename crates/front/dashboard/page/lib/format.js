@@ -63,10 +63,12 @@ export function parseDuration(text) {
   return sum(each);
 }
 
-/** Reads a duration as that long ago, or a date and time. */
+/** Reads a duration as that long ago, or a date or time, in the zone of the browser unless it names one. */
 export function parseInstant(text) {
   if (!text) return undefined;
-  const ms = /^\d{4}-/.test(text) ? Date.parse(text) : Date.now() - parseDuration(text);
+  // JavaScript would read a date without a time in UTC.
+  const withTime = text.trim().replace(/^[\d-]+$/, "$&T00:00");
+  const ms = /^\d{4}-/.test(withTime) ? Date.parse(withTime) : Date.now() - parseDuration(text);
   if (Number.isNaN(ms)) throw new RangeError(`“${text}” is not a time such as 2026-11-20T16:50`);
   return new Date(ms).toISOString();
 }
