@@ -169,6 +169,8 @@ pub struct ElementMap {
 pub struct Timeline {
     /// The tasks that have started, in the order of the job.
     pub tasks: Vec<TaskSpans>,
+    /// For each task of which a rerun has inherited elements, the latest run in which they ended.
+    pub inherited: BTreeMap<String, u64>,
 }
 
 /// When a task ran.

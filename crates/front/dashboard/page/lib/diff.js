@@ -30,11 +30,12 @@ export function yaml(value) {
   });
 }
 
+export const isChanged = (line) => line[0] !== " ";
+
 /** The lines of both, each behind `-`, `+` or a space. Of a long text, only those near a change. */
-export function diff(before, after) {
+export function diff(before, after, wholeLinesMax = WHOLE_LINES_MAX) {
   const lines = allLines(before, after);
-  const isChanged = (line) => line[0] !== " ";
-  if (lines.length <= WHOLE_LINES_MAX || !lines.some(isChanged)) return lines;
+  if (lines.length <= wholeLinesMax || !lines.some(isChanged)) return lines;
   const near = lines.map((_, at) => lines.slice(Math.max(0, at - CONTEXT), at + CONTEXT + 1).some(isChanged));
   return lines.flatMap((line, at) => (near[at] ? [line] : at === 0 || near[at - 1] ? [" …"] : []));
 }

@@ -1,13 +1,15 @@
 //! All elements of a task, the times of all tasks of a run, the end of its output, its origin and its reruns.
 
+use std::collections::BTreeMap;
+
 use axum::Json;
 use axum::extract::{Path, State};
 use json::{ElementMap, Origin, Origins, OutputEnd, Reruns, Span, TaskSpans, Timeline};
 use model::RunId;
 use model::instant::rfc3339_ms;
 use node_services::Streams;
-use node_services::query::resolve;
 use node_services::query::summary::{self, Measure};
+use node_services::query::{inherited, resolve};
 use serde::Deserialize;
 use utoipa::{IntoParams, ToSchema};
 
@@ -90,7 +92,7 @@ pub(in crate::rest) async fn timeline(
 ) -> Result<Json<Timeline>, Problem> {
     let runs = rest.service.handle.runs();
     let (_, id) = rest.service.locate(&caller, &id.0).await?;
-    let tasks = runs.read(|view, history| {
+    let timeline = runs.read(|view, history| {
         let span = |span: summary::Span| Span {
             started_at: rfc3339_ms(span.started_us / 1_000),
             ended_at: span.ended_us.map(|us| rfc3339_ms(us / 1_000)),
@@ -103,9 +105,16 @@ pub(in crate::rest) async fn timeline(
             task: task.name.clone(),
             spans: spans.into_iter().map(span).collect(),
         });
-        Ok(started.collect())
+
+        let mut sources = BTreeMap::new();
+        for source in inherited(view, history, &resolved) {
+            let names =
+                source.tasks.iter().map(|(task, _)| &resolved.spec.tasks[*task as usize].name);
+            sources.extend(names.map(|name| (name.clone(), source.run.0)));
+        }
+        Ok(Timeline { tasks: started.collect(), inherited: sources })
     });
-    Ok(Json(Timeline { tasks: tasks.await? }))
+    Ok(Json(timeline.await?))
 }
 
 /// Some runs.

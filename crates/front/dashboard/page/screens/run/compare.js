@@ -1,10 +1,11 @@
-// Two runs side by side: their parameters, files, nodes and times.
+// Two runs side by side: their parameters, specifications, files, nodes and times.
 
 import { get } from "../../lib/api.js";
+import { diff, isChanged, yaml } from "../../lib/diff.js";
 import { count, duration, printable, stateOfRun, time } from "../../lib/format.js";
 import { link } from "../../lib/route.js";
 import { parameters, shortener } from "../../lib/tasks.js";
-import { Empty, Filter, Loaded, Section, State, Table } from "../../parts/basics.js";
+import { Code, Empty, Filter, Loaded, RunLink, Section, State, Table } from "../../parts/basics.js";
 import { ChangedFiles, changedUploads } from "../../parts/changed-files.js";
 import { html } from "../../vendor/preact.js";
 import { loadEarlier } from "./earlier.js";
@@ -16,12 +17,12 @@ const between = (from, to) => (to ? Date.parse(to) : Date.now()) - Date.parse(fr
 
 /** A run with the state, the nodes and the time of each task that has started in it. */
 async function withTasks(detail) {
-  const { tasks } = await get(["runs", detail.run.run, "timeline"]);
+  const { tasks, inherited } = await get(["runs", detail.run.run, "timeline"]);
   const entry = ({ task, spans }) => {
     const nodes = [...new Set(spans.map(({ node }) => node ?? "several"))];
     return [task, { state: spans.at(-1).state, nodes, ms: between(spans[0].started_at, spans.at(-1).ended_at) }];
   };
-  return { ...detail, tasks: new Map(tasks.map(entry)) };
+  return { ...detail, tasks: new Map(tasks.map(entry)), inherited: new Map(Object.entries(inherited)) };
 }
 
 function factsOf({ run, job, source, tasks }) {
@@ -37,6 +38,20 @@ function factsOf({ run, job, source, tasks }) {
   ]);
 }
 
+/** Commands, variables, resources, resolved images and all else that the jobs say, apart from how they were submitted. */
+function Specifications({ sides: [before, after] }) {
+  const settings = ({ job: { actor, origin, ...rest }, images = [] }) => yaml({ ...rest, images });
+  const lines = diff(settings(before), settings(after), 0);
+  return html`<${Section} title="Specification">
+    ${
+      lines.some(isChanged)
+        ? html`<p class="muted">Lines with − are of run ${before.run.run}, and lines with + of run ${after.run.run}.</p>
+          <${Code} lines=${lines} isDiff label="Differences of the specifications" />`
+        : html`<p class="muted">No command, variable, resource or other setting differs.</p>`
+    }
+  <//>`;
+}
+
 function Both({ sides }) {
   const heading = ({ run }) => html`<a href=${link(["runs", run.run])}>Run ${run.run}</a>`;
   const facts = sides.map(factsOf);
@@ -50,13 +65,16 @@ function Both({ sides }) {
 
   const [before, after] = sides.map(({ tasks }) => tasks);
   const change = (task) => after.get(task)?.ms - before.get(task)?.ms;
-  const isOther = (task) => before.get(task)?.state !== after.get(task)?.state;
-  const rank = (task) => (isOther(task) ? (Number.isNaN(change(task)) ? -1 : Infinity) : Math.abs(change(task)));
+  const isInherited = (task) => sides.some(({ tasks, inherited }) => !tasks.has(task) && inherited.has(task));
+  const isOther = (task) => !isInherited(task) && before.get(task)?.state !== after.get(task)?.state;
+  const rank = (task) => (Number.isNaN(change(task)) ? -1 : isOther(task) ? Infinity : Math.abs(change(task)));
   const tasks = [...new Set([...after.keys(), ...before.keys()])].sort((one, other) => rank(other) - rank(one) || 0);
   const short = shortener(tasks);
   const ran =
-    ({ run, tasks }) =>
+    ({ run, tasks, inherited }) =>
     (task) => {
+      if (!tasks.has(task) && inherited.has(task))
+        return html`<span class="muted">inherited from run <${RunLink} run=${inherited.get(task)} /></span>`;
       if (!tasks.has(task)) return html`<span class="muted">did not run</span>`;
       const { state, nodes, ms } = tasks.get(task);
       return html`<a href=${link(["runs", run.run, "tasks", task])} title=${state}><${State} state=${state} text=${duration(ms)} /></a> <small>${state !== "succeeded" && `${state} `}on ${nodes.join(", ")}</small>`;
@@ -71,6 +89,7 @@ function Both({ sides }) {
   const uploads = changedUploads(...sides.map(({ job }) => job));
   return html`<${Table} rows=${names} classOf=${differs}
       columns=${[["Fact", (name) => name], ...sides.map((side, at) => [heading(side), fact(facts[at]), "half"])]} />
+    <${Specifications} sides=${sides} />
     <${Section} title="Files">${uploads.length ? html`<${ChangedFiles} uploads=${uploads} />` : html`<p class="muted">No upload differs.</p>`}<//>
     <${Section} title="Tasks, the largest change first">
       <${Table} columns=${columns} rows=${tasks.slice(0, TASKS_MAX)} classOf=${(task) => isOther(task) && "differs"} empty="Nothing has started." isStacked />
