@@ -33,6 +33,8 @@ export class Lines {
     this.streams = new Map();
     /** The stretches of color, by the number of their line in the whole output. */
     this.looks = new Map();
+    /** Where a line that was too long goes on, both by their numbers in the whole output. */
+    this.continuations = new Map();
     /** The first line that has changed since a reader has set this. */
     this.changedFrom = 0;
   }
@@ -40,6 +42,15 @@ export class Lines {
   /** The stretches of a line that have a look, each as `{ from, to, classes }`. */
   looksOf(line) {
     return this.looks.get(this.dropped + line) ?? [];
+  }
+
+  /** The first match of an expression that begins in a line, as `{ from, to }`. It may end in the line's continuation. */
+  find(line, expression) {
+    const text = this.texts[line];
+    const next = text.length < LINE_MAX ? undefined : this.continuations.get(this.dropped + line);
+    const match = expression.exec(next === undefined ? text : text + this.texts[next - this.dropped]);
+    if (!match || (next !== undefined && match.index >= text.length)) return undefined;
+    return { from: match.index, to: Math.min(text.length, match.index + match[0].length) };
   }
 
   add({ task, index, attempt, stream, at, data, encoding }) {
@@ -124,6 +135,8 @@ export class Lines {
     let rest = text;
     do {
       if (source.open < 0 || this.texts[source.open].length >= LINE_MAX) {
+        source.continued = source.open < 0 ? undefined : this.dropped + source.open;
+        if (source.open >= 0) this.continuations.set(source.continued, this.dropped + this.texts.length);
         source.open = this.texts.push("") - 1;
         this.times.push(time);
         this.sources.push(source);
@@ -137,7 +150,9 @@ export class Lines {
         this.looksOf(line).push({ from, to: from + piece.length, classes: source.classes });
         this.characters += LOOK_CHARACTERS;
       }
-      if (line < this.changedFrom) this.changedFrom = line;
+      // A match may begin in the line that this one continues.
+      const changed = source.continued >= this.dropped ? Math.min(line, source.continued - this.dropped) : line;
+      if (changed < this.changedFrom) this.changedFrom = changed;
       rest = rest.slice(piece.length);
     } while (rest);
   }
@@ -152,6 +167,7 @@ export class Lines {
     for (const [line, looks] of this.looks) {
       if (line < this.dropped && this.looks.delete(line)) this.characters -= looks.length * LOOK_CHARACTERS;
     }
+    for (const line of this.continuations.keys()) if (line < this.dropped) this.continuations.delete(line);
     this.changedFrom = 0;
   }
 
@@ -200,8 +216,6 @@ async function withSlot(read, slots = isVisible.value ? SLOTS : []) {
   );
 }
 
-/** A test for lines: by text in any case, or by a regular expression. */
-export function matcher(text, isExpression) {
-  const expression = new RegExp(isExpression ? text : text.replace(/[^\w\s]/g, "\\$&"), "i");
-  return (line) => expression.test(line);
-}
+/** What finds a text in any case, or a regular expression. */
+export const expressionOf = (text, isExpression) =>
+  new RegExp(isExpression ? text : text.replace(/[^\w\s]/g, "\\$&"), "i");

@@ -11,11 +11,19 @@ const ROW = 20;
 const HEIGHT_MAX = 8_000_000;
 const PAGE_ROWS = 500;
 
-/** One line, in its colors. */
-export function Line({ lines, line }) {
+/** Puts a match in the place of the looks that it covers. */
+function withMatch(looks, { from, to }) {
+  const before = looks.filter((look) => look.from < from).map((look) => ({ ...look, to: Math.min(look.to, from) }));
+  const after = looks.filter((look) => look.to > to).map((look) => ({ ...look, from: Math.max(look.from, to) }));
+  return [...before, { from, to, classes: "match" }, ...after];
+}
+
+/** One line, in its colors, and with the `match` of a search if it has one. */
+export function Line({ lines, line, match }) {
   const text = lines.texts[line];
+  const looks = match ? withMatch(lines.looksOf(line), match) : lines.looksOf(line);
   let shown = 0;
-  const styled = lines.looksOf(line).flatMap(({ from, to, classes }) => {
+  const styled = looks.flatMap(({ from, to, classes }) => {
     const before = text.slice(shown, from);
     shown = to;
     return [printable(before), html`<i class=${classes}>${printable(text.slice(from, to))}</i>`];
@@ -56,11 +64,11 @@ function rowOf(rows, line) {
 /** There, a line is wider than the screen. */
 export const isNarrow = () => innerWidth < 760;
 
-/** `rows` are the lines to show, and `hrefOf` gives the address for the number of one. */
+/** `rows` are the lines to show, and `hrefOf` gives the address for the number of one. `match` is in the `marked` one. */
 export const Output = (props) => html`<${isNarrow() ? Wrapped : Scrolled} ...${props} />`;
 
 /** Lines that wrap have no fixed height, so a page of them is shown at a time. */
-function Wrapped({ lines, rows, marked, follows, setFollows, clock, nameOf }) {
+function Wrapped({ lines, rows, marked, match, follows, setFollows, clock, nameOf }) {
   const [frame, [chosen, setPage]] = [useRef(), useState(0)];
   const last = Math.max(0, Math.ceil(rows.length / PAGE_ROWS) - 1);
   const page = follows ? last : Math.min(chosen, last);
@@ -69,8 +77,8 @@ function Wrapped({ lines, rows, marked, follows, setFollows, clock, nameOf }) {
   useLayoutEffect(() => void (hasMarked && setPage(Math.floor(rowOf(rows, marked) / PAGE_ROWS))), [marked, hasMarked]);
   useLayoutEffect(() => {
     const { current } = frame;
-    current.scrollTop = current.querySelector(".marked")?.offsetTop ?? 0;
-  }, [page, marked, hasMarked]);
+    current.scrollTop = (current.querySelector(".match") ?? current.querySelector(".marked"))?.offsetTop ?? 0;
+  }, [page, marked, hasMarked, match]);
   useLayoutEffect(() => void (follows && frame.current.scrollTo({ top: frame.current.scrollHeight })));
   const onScroll = ({ target: { scrollTop, scrollHeight, clientHeight } }) =>
     follows && scrollTop < scrollHeight - clientHeight - ROW && setFollows(false);
@@ -80,7 +88,7 @@ function Wrapped({ lines, rows, marked, follows, setFollows, clock, nameOf }) {
     const line = rows.line(page * PAGE_ROWS + at);
     const source = lines.sources[line];
     return html`<div class=${`${source.stream} ${line === marked ? "marked" : ""}`}>
-      ${clock && html`<time>${clock.format(lines.times[line])} </time>`}${nameOf?.(source) && html`<b>${nameOf(source)} </b>`}${Line({ lines, line })}
+      ${clock && html`<time>${clock.format(lines.times[line])} </time>`}${nameOf?.(source) && html`<b>${nameOf(source)} </b>`}${Line({ lines, line, match: line === marked && match })}
     </div>`;
   };
   return html`<div class="log wrapped" ref=${frame} tabindex="0" role="group" aria-label="Output" onScroll=${onScroll}>
@@ -90,7 +98,20 @@ function Wrapped({ lines, rows, marked, follows, setFollows, clock, nameOf }) {
   </div>`;
 }
 
-function Scrolled({ lines, rows, marked, follows, setFollows, clock, nameOf, hrefOf }) {
+/** Scrolls sideways to a match once, as soon as its row is in the page. */
+function useMatchInView(frame, match) {
+  const shown = useRef();
+  useLayoutEffect(() => {
+    const found = shown.current !== match && frame.current.querySelector(".match");
+    if (!found) return;
+    shown.current = match;
+    const { scrollLeft, clientWidth } = frame.current;
+    const left = scrollLeft + found.getBoundingClientRect().left - frame.current.getBoundingClientRect().left;
+    frame.current.scrollLeft = left + found.offsetWidth < clientWidth ? 0 : left - clientWidth / 2;
+  });
+}
+
+function Scrolled({ lines, rows, marked, match, follows, setFollows, clock, nameOf, hrefOf }) {
   const frame = useRef();
   const { height } = useSize(frame);
   const [top, setTop] = useState(0);
@@ -108,7 +129,8 @@ function Scrolled({ lines, rows, marked, follows, setFollows, clock, nameOf, hre
   useLayoutEffect(() => {
     const row = rowOf(rows, marked);
     if (hasMarked && (row < first || row >= first + inView)) setTop(Math.max(0, row - (inView >> 1)));
-  }, [marked, hasMarked]);
+  }, [marked, hasMarked, match]);
+  useMatchInView(frame, match);
   const onScroll = ({ target: { scrollTop, scrollHeight, clientHeight } }) => {
     if (scrollTop === scrolled.current) return;
     scrolled.current = scrollTop;
@@ -125,7 +147,7 @@ function Scrolled({ lines, rows, marked, follows, setFollows, clock, nameOf, hre
       <a href=${hrefOf(place)} tabindex="-1" style=${{ width: digits }}>${place}</a>
       ${clock && html`<time>${clock.format(lines.times[line])}</time>`}
       ${nameOf && html`<b>${nameOf(source)}</b>`}
-      ${Line({ lines, line })}
+      ${Line({ lines, line, match: line === marked && match })}
     </div>`;
   };
   return html`<div class="log" ref=${frame} tabindex="0" role="group" aria-label="Output" onScroll=${onScroll}>

@@ -11,7 +11,7 @@ import { Line } from "../../parts/output.js";
 import { html } from "../../vendor/preact.js";
 import { ranIn, useRunLive } from "./elements.js";
 
-const [CAUSES_MAX, LINES_MAX, OTHERS_MAX] = [3, 12, 4];
+const [CAUSES_MAX, LINES_MAX, RANGES_MAX] = [3, 12, 6];
 
 /** The tasks that have failed by themselves. Those that may fail count only if no other has. */
 export function causesOf(run, tasks) {
@@ -52,10 +52,9 @@ export function Cause({ run, group, hasAdvice, isHidden }) {
   const index = id.endsWith("]") && group.elements[0][0];
   const select = index === false ? task : `${task}[${index}]`;
   const item = items.find((one) => one.index === index)?.item;
-  const others = group.elements
-    .flatMap(([first, last]) => (first === last ? [first] : [first, last]))
-    .slice(1, OTHERS_MAX + 1)
-    .map((other) => html` <a href=${link(["runs", run, "tasks", task], { index: other })}>${other}</a>,`);
+  const range = ([first, last]) =>
+    html` <a href=${link(["runs", run, "tasks", task], { index: first })}>${first}${last > first && `–${last}`}</a>,`;
+  const ranges = [...group.elements.slice(0, RANGES_MAX).map(range), group.elements.length > RANGES_MAX && " …"];
   return html`<div class="cause">
     <h2><a href=${link(["runs", run, "tasks", task], { index })}><${Name} name=${select} /></a> <${State} state=${state} />${since && html` <small><${Ago} at=${since} /></small>`}</h2>
     ${item && html`<p>Item: <code>${describe(item)}</code></p>`}
@@ -63,7 +62,7 @@ export function Cause({ run, group, hasAdvice, isHidden }) {
     ${!isHidden && html`<${End} run=${run} select=${select} />`}
     <p>
       ${!isHidden && html`<a href=${link(["runs", run, "log"], { task, index })}>Whole log</a>`}
-      ${elements > 1 && html` · ${count(elements - 1, "other element")} ended in the same way:${others} <a href=${link(["runs", run, "tasks", task], { state })}>all</a>`}
+      ${elements > 1 && html` · ${count(elements, "element")} ended in this way:${ranges} <a href=${link(["runs", run, "tasks", task], { state })}>all</a>`}
     </p>
     ${hasAdvice && html`<p class="muted">What to do: <${Message} text=${reasons[0].change.replace("nothing, it is final; ", "")} /></p>`}
   </div>`;

@@ -1,7 +1,7 @@
 // The merged output of a run, with a filter and a search.
 
 import { count, number } from "../../lib/format.js";
-import { matcher } from "../../lib/lines.js";
+import { expressionOf } from "../../lib/lines.js";
 import { linkWith, setQuery } from "../../lib/route.js";
 import { allTasks, shortener } from "../../lib/tasks.js";
 import { useValue } from "../../lib/value.js";
@@ -34,28 +34,31 @@ function attempt(make) {
 }
 
 /** The lines that pass a filter. Only new ones are tested. */
-function useRows(lines, passes) {
+function useRows(lines, wanted) {
   const kept = useMemo(() => {
     lines.changedFrom = 0;
     return [];
-  }, [lines, passes]);
-  if (!passes) return { length: lines.texts.length, line: (row) => row };
+  }, [lines, wanted]);
+  if (!wanted) return { length: lines.texts.length, line: (row) => row };
   while (kept.at(-1) >= lines.changedFrom) kept.pop();
-  for (let line = lines.changedFrom; line < lines.texts.length; line++) if (passes(lines.texts[line])) kept.push(line);
+  for (let line = lines.changedFrom; line < lines.texts.length; line++) if (lines.find(line, wanted)) kept.push(line);
   lines.changedFrom = lines.texts.length;
   return { length: kept.length, line: (row) => kept[row] };
 }
 
-function Search({ lines, rows, marked, isExpression }) {
+function Search({ lines, rows, marked, isExpression, setMatch }) {
   const [found, setFound] = useState("");
   const { onSubmit, error } = useSending(async ({ search, back }) => {
-    const matches = matcher(search, isExpression);
+    const wanted = expressionOf(search, isExpression);
     const hits = [];
-    for (let row = 0; row < rows.length; row++) if (matches(lines.texts[rows.line(row)])) hits.push(rows.line(row));
+    for (let row = 0; row < rows.length; row++) if (lines.find(rows.line(row), wanted)) hits.push(rows.line(row));
     const at = back ? hits.findLastIndex((line) => line < marked) : hits.findIndex((line) => !(line <= marked));
     const hit = at >= 0 ? at : back ? hits.length - 1 : 0;
     setFound(hits.length ? `${number(hit + 1)} of ${number(hits.length)}` : "no match");
-    if (hits.length) setQuery({ line: lines.dropped + hits[hit] + 1 });
+    if (!hits.length) return setMatch();
+    const line = lines.dropped + hits[hit] + 1;
+    setMatch({ lines, line, ...lines.find(hits[hit], wanted) });
+    setQuery({ line });
   });
   return html`<form onSubmit=${onSubmit}>
     <${Field} label="Search" name="search" required />
@@ -78,13 +81,15 @@ export default function Log({
   const select = index ? `${task}[${index}]` : task;
   const lines = useLines(run.run, select, stream);
   const state = useValue(lines.state);
-  const passes = useMemo(() => attempt(() => filter && matcher(filter, expression)), [filter, expression]);
+  const wanted = useMemo(() => attempt(() => filter && expressionOf(filter, expression)), [filter, expression]);
   const clock = useMemo(() => attempt(() => clockOf(zone ?? (isNarrow() ? "none" : "local"))), [zone]);
   const zones = useMemo(() => [...ZONES, ...Intl.supportedValuesOf("timeZone").map((name) => [name, name])], []);
-  const rows = useRows(lines, passes.value);
+  const rows = useRows(lines, wanted.value);
   const [follows, setFollows] = useState(!line && !run.ended_at);
   useLayoutEffect(() => void (line && setFollows(false)), [line]);
   const marked = line - 1 - lines.dropped;
+  const [found, setMatch] = useState();
+  const match = found?.lines === lines && found.line === Number(line) ? found : undefined;
   const tasks = useMemo(() => allTasks(job), [job]);
   const short = useMemo(() => shortener(tasks.map(({ name }) => name)), [tasks]);
   const elementName = useElementNames(run, task ? tasks.filter(({ name }) => name === task) : tasks);
@@ -100,10 +105,10 @@ export default function Log({
       <${Filter} label="Stream" name="stream" choices=${STREAMS} />
       <${Filter} label="Times" name="zone" usual=${isNarrow() ? "none" : "local"} choices=${zones} />
       <${Filter} label="Filter" name="filter" isInstant />
-      <${Search} lines=${lines} rows=${rows} marked=${marked} isExpression=${expression} />
+      <${Search} lines=${lines} rows=${rows} marked=${marked} isExpression=${expression} setMatch=${setMatch} />
       <${Filter} label="Regular expressions" name="expression" type="checkbox" />
     </search>
-    <${Failure} error=${passes.error ?? clock.error ?? (state instanceof Error && state)} />
+    <${Failure} error=${wanted.error ?? clock.error ?? (state instanceof Error && state)} />
     ${rerun_of && html`<${TakenOver} run=${run.run} task=${task || (index && tasks[0].name)} index=${index} />`}
     <div class="toolbar">
       <span class="muted" aria-busy=${state === "loading"}>
@@ -113,5 +118,5 @@ export default function Log({
       <${Field} label="Follow" type="checkbox" checked=${follows} onChange=${({ target }) => setFollows(target.checked)} />
       <${Download} parts=${["runs", run.run, "output"]} query=${{ select, stream }} file=${`run-${run.run}.log`} />
     </div>
-    <${Output} ...${{ lines, rows, marked, follows, setFollows, nameOf }} clock=${clock.value} hrefOf=${(line) => linkWith({ line })} />`;
+    <${Output} ...${{ lines, rows, marked, match, follows, setFollows, nameOf }} clock=${clock.value} hrefOf=${(line) => linkWith({ line })} />`;
 }
