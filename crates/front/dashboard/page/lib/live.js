@@ -10,9 +10,9 @@ const [BURST, BURST_PAUSE_MS, PAUSE_MS, RETRY_MS] = [10, 30, 500, 2000];
 /**
  * Calls `load` now and after each change, and returns `{ data, error }`.
  * `keys` say what is loaded. `isFinal` tells data that cannot change; `everyMs`, which may be a function of the
- * data, is for data that changes unannounced.
+ * data, is for data that changes unannounced. With `ignoresChanges`, only that repeats the load.
  */
-export function useLive(load, keys, { isFinal, everyMs } = {}) {
+export function useLive(load, keys, { isFinal, everyMs, ignoresChanges } = {}) {
   const key = JSON.stringify(keys);
   const [state, setState] = useState({});
   useLayoutEffect(() => {
@@ -44,7 +44,7 @@ export function useLive(load, keys, { isFinal, everyMs } = {}) {
       [isBusy, endedAt] = [false, performance.now()];
       if (isStale) refresh();
     }
-    const ends = [changes.watch(refresh), isVisible.watch(() => isStale && refresh())];
+    const ends = [changes.watch(() => ignoresChanges || refresh()), isVisible.watch(() => isStale && refresh())];
     refresh();
     return () => {
       isOver = true;

@@ -1,7 +1,7 @@
 // Who has used the cluster, whose turn it is, and what each owner may have.
 
 import { get } from "../lib/api.js";
-import { bytes, cpus, duration, gpuMilli, gpus, number, resources, sum, time } from "../lib/format.js";
+import { bytes, count, cpus, duration, gpuMilli, number, resources, sum, time } from "../lib/format.js";
 import { useLive } from "../lib/live.js";
 import { link } from "../lib/route.js";
 import { Empty, Filter, Heading, Loaded, Section, Table } from "../parts/basics.js";
@@ -16,6 +16,8 @@ const PERIODS = [
   ["week", "7 days", 28, 6],
   ["month", "30 days", 30, 24],
 ];
+/** Usage may read every attempt of the period, so the node gets this many times as long between two loads. */
+const [USAGE_REST, REST_MS_MIN, REST_MS_MAX] = [20, 3000, 30_000];
 /** As the style sheet has colors. */
 const OWNERS_MAX = 6;
 
@@ -27,12 +29,14 @@ const ownerLink = ({ owner }) => html`<a href=${link(["runs"], { owner })}>${own
 async function loadUsage([, , columns, hours]) {
   const first = new Date();
   first.setHours(first.getHours() - (first.getHours() % hours) - (columns - 1) * hours, 0, 0, 0);
-  const { cpu_hours_reserved, gpu_hours_reserved } = await get(["usage", "series"], {
-    since: first.toISOString(),
-    step_ms: hours * HOUR_MS,
-  });
+  const [since, begun] = [first.toISOString(), performance.now()];
+  const [{ cpu_hours_reserved, gpu_hours_reserved }, report] = await Promise.all([
+    get(["usage", "series"], { since, step_ms: hours * HOUR_MS }),
+    get(["usage"], { since }),
+  ]);
   const startOf = (at) => time(first.getTime() + at * hours * HOUR_MS).slice(5, 16);
-  return { cpu: largest(cpu_hours_reserved), gpu: largest(gpu_hours_reserved), startOf };
+  const everyMs = Math.min(REST_MS_MAX, Math.max(REST_MS_MIN, USAGE_REST * (performance.now() - begun)));
+  return { cpu: largest(cpu_hours_reserved), gpu: largest(gpu_hours_reserved), startOf, report, everyMs };
 }
 
 /** The owners with the most hours, and the others together. */
@@ -56,6 +60,31 @@ function Usage({ owners, startOf, unit }) {
     <p class="actions">${owners.map(([owner, values], series) => html`<span class="state" data-series=${series}>${owner} <small>${used(sum(values))}</small></span>`)}</p>`;
 }
 
+/** With the digits of `windlass usage`. */
+function hoursIn(field) {
+  return ({ [field]: hours }) => {
+    if (hours < 0.0005) return hours ? "<0.001" : "–";
+    return hours.toFixed(hours < 10 ? 3 : 1);
+  };
+}
+
+const HOURS = [
+  ["Owner", ({ name }) => ownerLink({ owner: name })],
+  ["Attempts", ({ attempts }) => number(attempts), "number"],
+  ["CPU hours", hoursIn("cpu_hours_reserved"), "number"],
+  ["CPU hours used", hoursIn("cpu_hours_used"), "number"],
+  ["GiB hours", hoursIn("memory_hours_reserved"), "number"],
+  ["GiB hours used", hoursIn("memory_hours_used"), "number"],
+  ["GPU hours", hoursIn("gpu_hours_reserved"), "number"],
+];
+
+const Hours = ({ rows, is_complete }) => html`<${Section} title="Usage in this period">
+  <p class="muted">
+    What an attempt has used is known once it has ended, and its memory counts at its peak.${!is_complete && " The sums are incomplete."}
+  </p>
+  <${Table} columns=${HOURS} rows=${rows} isStacked />
+<//>`;
+
 const percent = (share) => Meter({ used: share, all: 1, text: `${Math.round(100 * share)} %` });
 const SHARES = [
   ["Owner", ownerLink],
@@ -68,26 +97,12 @@ const SHARES = [
 
 const limited = (has, most, show) =>
   (most ?? null) === null ? show(has) : Meter({ used: has, all: most, text: `${show(has)} of ${show(most)}` });
-const QUOTAS = [
+const HOLDINGS = [
   ["Owner", ownerLink],
   ["CPUs", ({ reserved, quota }) => limited(reserved.cpu_milli, quota.cpu_milli, (milli) => number(milli / 1000))],
   ["Memory", ({ reserved, quota }) => limited(reserved.memory_bytes, quota.memory_bytes, bytes)],
   ["Tasks", ({ tasks, quota }) => limited(tasks, quota.tasks, number)],
   ["Runs", ({ runs, quota }) => limited(runs, quota.runs, number)],
-  [
-    "Other limits",
-    ({ reserved, quota }) => [
-      ...Object.entries(quota.counted ?? {})
-        .filter(([name]) => name !== "gpu_milli")
-        .map(([name, most]) =>
-          limited(reserved.counted?.[name] ?? 0, most, (amount) => resources({ counted: { [name]: amount } })),
-        ),
-      (quota.priority ?? PRIORITY_MAX) < PRIORITY_MAX && html`<div>priority up to ${quota.priority}</div>`,
-      quota.max_time_ms && html`<div>at most ${duration(quota.max_time_ms)}</div>`,
-      quota.binds_memory && html`<div>memory requests are limits</div>`,
-      quota.may_preempt === false && html`<div>no preempting</div>`,
-    ],
-  ],
 ];
 
 const GPUS = [
@@ -95,38 +110,60 @@ const GPUS = [
   ({ reserved, quota }) => limited(gpuMilli(reserved), quota.counted?.gpu_milli, (milli) => number(milli / 1000)),
 ];
 
+const otherOf = ({ reserved: { counted: { gpu_milli, ...counted } = {} } }) => resources({ counted });
+
+/** The limits of a quota in words; empty if it has none. */
+function limitsOf({ cpu_milli, memory_bytes, counted, tasks, runs, priority, max_time_ms, binds_memory, may_preempt }) {
+  return [
+    cpu_milli !== null && cpus(cpu_milli),
+    memory_bytes !== null && bytes(memory_bytes),
+    resources({ counted }),
+    tasks !== null && count(tasks, "task"),
+    runs !== null && count(runs, "run"),
+    priority < PRIORITY_MAX && `priority up to ${priority}`,
+    max_time_ms && `at most ${duration(max_time_ms)} for a task`,
+    binds_memory && "memory requests are limits",
+    !may_preempt && "no preempting",
+  ]
+    .filter(Boolean)
+    .join(", ");
+}
+
+const QUOTAS = [
+  ["Owner", (one) => (one.owner ? ownerLink(one) : "by default"), "tight"],
+  ["Limits", ({ quota }) => limitsOf(quota) || "none", "grow"],
+];
+
 function Owners({ shares, quotas }) {
   const hasGpus = quotas.owners.some(({ reserved, quota }) => gpuMilli(reserved) || gpuMilli(quota));
+  const holdings = [
+    ...(hasGpus ? HOLDINGS.toSpliced(2, 0, GPUS) : HOLDINGS),
+    quotas.owners.some(otherOf) && ["Other", otherOf],
+  ];
   const turns = shares.fair_share
     ? `Among equal priorities, the owner that is furthest below its share goes first. Use counts half after ${duration(shares.half_life_ms)}.`
     : "Fair share is off: among equal priorities, the older run goes first.";
-  const { cpu_milli, memory_bytes, tasks, runs } = quotas.default;
-  const usual = [
-    cpu_milli && cpus(cpu_milli),
-    gpuMilli(quotas.default) && gpus(gpuMilli(quotas.default)),
-    memory_bytes && bytes(memory_bytes),
-    tasks && `${tasks} tasks`,
-    runs && `${runs} runs`,
-  ].filter(Boolean);
+  const usual = limitsOf(quotas.default) ? [{ quota: quotas.default }] : [];
+  const limits = [...usual, ...quotas.owners.filter(({ is_own }) => is_own)];
   return html`<${Section} title="Shares">
       <p class="muted">${turns}${!shares.guesses && " Guesses are off: only a task with a timeout passes a reservation."}</p><${Table} columns=${SHARES} rows=${shares.owners} empty="No owner has used the cluster." isStacked />
     <//>
-    <${Section} title="Quotas">
-      ${usual.length > 0 && html`<p class="muted">By default, an owner may have ${usual.join(", ")}.</p>`}
-      <${Table} columns=${hasGpus ? QUOTAS.toSpliced(2, 0, GPUS) : QUOTAS} rows=${quotas.owners} empty="No owner has a quota or an active run." isStacked />
-    <//>`;
+    <${Section} title="Reserved now">
+      <${Table} columns=${holdings} rows=${quotas.owners} empty="No owner has an active run." isStacked />
+    <//>
+    <${Section} title="Quotas"><${Table} columns=${QUOTAS} rows=${limits} empty="No owner has a limit." isStacked /><//>`;
 }
 
 export default function Sharing({ query }) {
   const period = PERIODS.find(([name]) => name === query.period) ?? PERIODS[0];
-  // This reads every attempt of the period, so it is not repeated after each change.
-  const usage = useLive(() => loadUsage(period), [period], { isFinal: () => true });
+  const usage = useLive(() => loadUsage(period), [period], { everyMs: ({ everyMs }) => everyMs, ignoresChanges: true });
   const load = async () => Promise.all([get(["shares"]), get(["quotas"])]);
   return html`<${Heading} title="Sharing" />
     <div class="above"><h2>Reserved CPUs, by owner</h2><${Filter} label="Period" name="period" choices=${PERIODS} /></div>
     <${Loaded} live=${usage}>
-      ${({ cpu, gpu, startOf }) => html`<${Usage} owners=${cpu} startOf=${startOf} unit="CPU" />
-        ${gpu.length > 0 && html`<${Section} title="Reserved GPUs, by owner"><${Usage} owners=${gpu} startOf=${startOf} unit="GPU" /><//>`}`}
+      ${({ cpu, gpu, startOf, report }) => html`<${Usage} owners=${cpu} startOf=${startOf} unit="CPU" />
+        ${gpu.length > 0 && html`<${Section} title="Reserved GPUs, by owner"><${Usage} owners=${gpu} startOf=${startOf} unit="GPU" /><//>`}
+        ${report.rows.length > 0 && html`<${Hours} ...${report} />`}`}
     <//>
     <${Loaded} live=${useLive(load, [])}>${([shares, quotas]) => html`<${Owners} shares=${shares} quotas=${quotas} />`}<//>`;
 }
