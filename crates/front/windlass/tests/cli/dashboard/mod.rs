@@ -13,6 +13,7 @@ mod offers;
 mod over_time;
 mod screens;
 mod summaries;
+mod views;
 mod work;
 
 use anyhow::Result;
