@@ -32,7 +32,7 @@ const GRPC: [&str; 21] = [
     "Exec/Exec",
 ];
 
-const GET: [&str; 30] = [
+const GET: [&str; 31] = [
     "/v1/runs",
     "/v1/runs/{id}",
     "/v1/runs/{id}/actions",
