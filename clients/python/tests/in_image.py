@@ -22,3 +22,7 @@ with Executor(client, image="tool", container={"volumes": volumes}, env=env) as 
     assert type(pool.submit(int, "x").exception()) is ValueError
 with Executor(client, max_workers=1, image="tool", container={"volumes": volumes}, env=env) as pool:
     assert list(pool.map(os.path.exists, ["/.dockerenv", "/nowhere"])) == [True, False]
+
+misspelled = client.submit(["true"], image="tuul", container={"pull": "never"})
+assert not misspelled.wait()
+assert misspelled.rerun(image="tool").wait()

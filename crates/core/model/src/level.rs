@@ -196,7 +196,9 @@ levels! {
         UPDATED_RUNS,
         /// A GPU on which the last attempt has failed is given out last.
         FAILED_GPUS_LAST,
-        /// A run remembers which image each name stands for, and all its attempts use that one.
+        /// An element that is given back for its image still waits for its first node, and its gang has not begun.
+        AWAITED_IMAGES,
+        /// A run remembers the image of each task, and all attempts of the task use that one.
         PINNED_IMAGES,
     }
 }

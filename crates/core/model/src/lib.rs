@@ -75,9 +75,9 @@ pub use job::graph::{
 };
 pub use job::narrowing::{Details, Narrowing, Observer, Sight};
 pub use job::{
-    ArraySpec, By, Capabilities, Checkpoint, Constraint, Container, EachNode, Gang, Indices,
-    IoLimit, Items, ItemsKind, JobSpec, Keep, Limits, MaxFailed, NodeSelection, OnLost, OnOom,
-    PinnedImage, Placement, Policy, ProcessOptions, Pull, RawWord, Requirements, Retention,
+    ArraySpec, By, Capabilities, Checkpoint, Constraint, Container, EachNode, Gang, ImageRole,
+    Indices, IoLimit, Items, ItemsKind, JobSpec, Keep, Limits, MaxFailed, NodeSelection, OnLost,
+    OnOom, PinnedImage, Placement, Policy, ProcessOptions, Pull, RawWord, Requirements, Retention,
     Retries, Rootfs, Runner, Secret, SecretRef, SignalTarget, Source, Sweep, TaskFiles, TaskSpec,
     Ulimit, UlimitResource, Upload, Volume, Warn, WhenFull,
 };

@@ -8,7 +8,9 @@ use std::fmt;
 
 use crate::gpus::GpuSet;
 use crate::named_enum;
-use crate::repairs::{REBOOT, RESTART, SHOW_ENGINE, SHOW_INODES, SHOW_MOUNTS, SHOW_SPACE};
+use crate::repairs::{
+    REBOOT, RESTART, SHOW_ENGINE, SHOW_INODES, SHOW_LOG, SHOW_MOUNTS, SHOW_SPACE,
+};
 use crate::unfit_for::UnfitFor;
 
 named_enum! {
@@ -46,6 +48,8 @@ named_enum! {
         EngineDown = "engine_down",
         /// That engine accepts calls, and does not answer them.
         EngineHangs = "engine_hangs",
+        /// The pull of an image has failed, and the node is still trying.
+        PullFails = "pull_fails",
         /// A task keeps failing on one GPU, and works on another.
         GpuFails = "gpu_fails",
         /// A process survives SIGKILL.
@@ -138,6 +142,13 @@ impl FaultKind {
                 "its container engine does not respond",
                 "restart Docker or Podman; the node then recovers by itself",
             ),
+            Self::PullFails => of_part(
+                "its pull has failed",
+                (
+                    "check the registry, and the name of the image; the node tries again by itself",
+                    SHOW_LOG,
+                ),
+            ),
             Self::GpuFails => of_part(
                 "tasks keep failing on a GPU",
                 ("check that GPU; the node offers it again after a pause", "nvidia-smi"),
@@ -184,6 +195,7 @@ impl NodeFault {
             | UnfitFor::Directory(_)
             | UnfitFor::MissingDirectory { .. }
             | UnfitFor::ContainerEngine
+            | UnfitFor::Image { .. }
             | UnfitFor::Gpu(_) => false,
             UnfitFor::DataDisk | UnfitFor::AllWork => true,
         }
@@ -214,12 +226,12 @@ impl fmt::Display for NodeFault {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeCondition {
     faults: Vec<NodeFault>,
-    /// The directories that tasks have not found. They degrade no node, because any user can mistype one.
+    /// The directories and images that tasks have not got. They degrade no node, because any user can mistype one.
     missing: Vec<NodeFault>,
 }
 
 impl NodeCondition {
-    /// The most directories and engines of one node that placement considers.
+    /// The most directories, engines and images of one node that placement considers.
     pub const UNMET_NEEDS_MAX: usize = 64;
 
     /// All faults, the likely cause first.
@@ -227,7 +239,7 @@ impl NodeCondition {
         &self.faults
     }
 
-    /// The faults, and after them the missing directories.
+    /// The faults, and after them the missing directories and images.
     pub fn reports(&self) -> impl Iterator<Item = &NodeFault> {
         self.faults.iter().chain(&self.missing)
     }
@@ -254,11 +266,12 @@ impl NodeCondition {
         if texts.is_empty() { None } else { Some(texts.join("; ")) }
     }
 
-    /// The disk space, the directories and the engine that the node cannot provide, sorted.
+    /// The disk space, the directories, the engine and the images that the node cannot provide, sorted.
     pub fn unmet_needs(&self) -> Vec<UnfitFor> {
         let all = self.reports().map(|fault| &fault.unfit_for);
         let needs = all.filter(|one| {
             one.directory().is_some()
+                || one.image().is_some()
                 || matches!(one, UnfitFor::DiskSpace | UnfitFor::ContainerEngine)
         });
         BTreeSet::from_iter(needs).into_iter().take(Self::UNMET_NEEDS_MAX).cloned().collect()
@@ -292,8 +305,11 @@ impl NodeCondition {
 
 impl FromIterator<NodeFault> for NodeCondition {
     fn from_iter<I: IntoIterator<Item = NodeFault>>(faults: I) -> NodeCondition {
+        let may_be_mistyped = |fault: &NodeFault| {
+            fault.unfit_for.is_missing_directory() || fault.unfit_for.image().is_some()
+        };
         let (missing, mut faults): (Vec<NodeFault>, Vec<NodeFault>) =
-            faults.into_iter().partition(|fault| fault.unfit_for.is_missing_directory());
+            faults.into_iter().partition(may_be_mistyped);
         faults.sort_by_key(|fault| fault.kind);
         NodeCondition { faults, missing }
     }

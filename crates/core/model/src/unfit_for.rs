@@ -4,7 +4,8 @@
 
 use std::fmt;
 
-use crate::TaskSpec;
+use crate::job::image_reference::Reference;
+use crate::{Pull, TaskSpec};
 
 /// The work that a fault keeps away from its node.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -27,6 +28,13 @@ pub enum UnfitFor {
     },
     /// Work with an image.
     ContainerEngine,
+    /// Work with an image that the node is still trying to pull.
+    Image {
+        /// Its name, in full.
+        name: String,
+        /// Whether the node has an older copy, so that only the tasks with `pull: always` have to wait.
+        has_copy: bool,
+    },
     /// Work on the GPU with this number. The node offers its other GPUs.
     Gpu(u32),
     /// All work.
@@ -46,6 +54,9 @@ impl UnfitFor {
                 is_unmounted: kind == "unmounted",
             }),
             ("container_engine", "") => Some(Self::ContainerEngine),
+            (kind @ ("image" | "newer_image"), name) => {
+                Some(Self::Image { name: name.to_owned(), has_copy: kind == "newer_image" })
+            }
             ("gpu", number) => number.parse().ok().map(Self::Gpu),
             ("all_work", "") => Some(Self::AllWork),
             _ => None,
@@ -60,6 +71,11 @@ impl UnfitFor {
             Self::Directory(_) | Self::MissingDirectory { .. } => self.is_needed_by(task),
             Self::DiskSpace => !task.may_use_disk_reserve(),
             Self::ContainerEngine => !task.container.image.is_empty(),
+            Self::Image { has_copy: true, .. } if task.container.pull != Pull::Always => false,
+            Self::Image { name, .. } => {
+                let image = &task.container.image;
+                !image.is_empty() && Reference::parse(image).in_full() == *name
+            }
             Self::DataDisk | Self::AllWork => true,
         }
     }
@@ -87,6 +103,14 @@ impl UnfitFor {
         matches!(self, Self::MissingDirectory { .. })
     }
 
+    /// The image that this work needs, if it is defined by one.
+    pub fn image(&self) -> Option<&str> {
+        match self {
+            Self::Image { name, .. } => Some(name),
+            _ => None,
+        }
+    }
+
     /// The words for this work; `None` if it is all work or none.
     pub fn some_work(&self) -> Option<String> {
         match self {
@@ -96,6 +120,8 @@ impl UnfitFor {
             }
             Self::DiskSpace => Some("tasks that have files or could run elsewhere".to_owned()),
             Self::ContainerEngine => Some("tasks with an image".to_owned()),
+            Self::Image { name, has_copy: false } => Some(format!("tasks with the image `{name}`")),
+            Self::Image { name, has_copy: true } => Some(format!("tasks that pull `{name}` anew")),
             Self::Gpu(number) => Some(format!("tasks from GPU {number}")),
         }
     }
@@ -112,6 +138,8 @@ impl fmt::Display for UnfitFor {
             Self::MissingDirectory { path, is_unmounted: false } => write!(f, "missing:{path}"),
             Self::MissingDirectory { path, is_unmounted: true } => write!(f, "unmounted:{path}"),
             Self::ContainerEngine => f.write_str("container_engine"),
+            Self::Image { name, has_copy: false } => write!(f, "image:{name}"),
+            Self::Image { name, has_copy: true } => write!(f, "newer_image:{name}"),
             Self::Gpu(number) => write!(f, "gpu:{number}"),
             Self::AllWork => f.write_str("all_work"),
         }
@@ -170,6 +198,22 @@ mod tests {
         assert!(with_volume("/home/ann:/data"));
         assert!(!with_volume("/data:/home/ann"));
         assert!(needs_home(|task| task.container.rootfs = "oci:/home/ann/image:new".to_owned()));
+    }
+
+    #[test]
+    fn a_failing_pull_keeps_away_only_the_tasks_that_need_it() {
+        let is_kept_away = |has_copy, image: &str, pull| {
+            let need = UnfitFor::Image { name: "docker.io/library/a:latest".to_owned(), has_copy };
+            assert_eq!(UnfitFor::parse(&need.to_string()).as_ref(), Some(&need));
+            let mut task = TaskSpec::new(Vec::new());
+            task.container.image = image.to_owned();
+            task.container.pull = pull;
+            need.includes(&task)
+        };
+        assert!(is_kept_away(false, "a", Pull::Missing));
+        assert!(is_kept_away(true, "a", Pull::Always));
+        assert!(!is_kept_away(true, "a", Pull::Missing));
+        assert!(!is_kept_away(false, "a:1", Pull::Always));
     }
 
     #[test]

@@ -31,8 +31,14 @@ pub(crate) fn due(state: &mut State, context: &mut Context) {
             Timer::Task { run, task, purpose, .. } => match purpose {
                 TaskTimer::Retry => retry(state, run, task, &ordinals),
                 TaskTimer::Approval => approval(state, context, run, task),
-                TaskTimer::Pending => pending_timeout::end_first(state, context, run, task),
-                TaskTimer::QueuedLater => pending_timeout::end_later(state, context, run, task),
+                TaskTimer::Pending => {
+                    pending_timeout::end_first(state, context, run, task);
+                    end::remove_run_if_ended(state, context, run);
+                }
+                TaskTimer::QueuedLater => {
+                    pending_timeout::end_later(state, context, run, task);
+                    end::remove_run_if_ended(state, context, run);
+                }
                 TaskTimer::Total => total(state, context, run, task),
                 TaskTimer::Absence => each_node::check_waits(state, context, run, task),
                 TaskTimer::Run => run_limit(state, context, run),

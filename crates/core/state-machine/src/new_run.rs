@@ -34,7 +34,7 @@ pub(crate) fn insert(
     if context.level >= level::PINNED_IMAGES {
         // Any of these tasks may resolve the name for the others, so none may settle for an old image.
         for position in run.spec.tasks_sharing_a_pull() {
-            Arc::make_mut(&mut run.spec).tasks[position].container.pull = Pull::Always;
+            Arc::make_mut(&mut run.spec).tasks[position as usize].container.pull = Pull::Always;
             is_changed = true;
         }
     }

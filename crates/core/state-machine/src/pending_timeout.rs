@@ -3,17 +3,19 @@
 //! Most tasks queue all their elements at once, and have one timer for them. With `needs: ["a[*]"]`,
 //! each element is queued when its own parent ends. Those that come later are listed with their
 //! times in [`TaskRun::queued_later`], and a second timer follows the oldest entry.
+//!
+//! A node that gives an element back because it cannot get the image has not taken it.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use model::{Actor, Cause, RangeSet, RunId, TaskPosition, TaskState, level};
+use model::{Actor, Attempt, Cause, Element, RangeSet, RunId, TaskPosition, TaskState, level};
 
 use crate::context::Context;
 use crate::run::{QueuedLater, TaskRun};
 use crate::state::State;
 use crate::termination::{self, Termination};
-use crate::{end, timers};
+use crate::timers;
 
 /// Starts the timeout of elements that have just been queued, unless that of their task starts now.
 pub(crate) fn note_queued(
@@ -28,6 +30,34 @@ pub(crate) fn note_queued(
     let is_later = run.ready_ms(position) != Some(context.now_ms);
     if has_timeout && is_later && context.level >= level::ELEMENT_TIMEOUTS {
         change_list(state, id, position, |task| add(task, context.now_ms, ordinals));
+    }
+}
+
+/// Lets the timeout of an element go on after an attempt that `is_given_back` for its image, or else ends it.
+pub(crate) fn note_end(
+    state: &mut State,
+    context: &Context,
+    attempt: Attempt,
+    ordinal: u32,
+    is_given_back: bool,
+) {
+    let Element { run: id, task: position, .. } = attempt.element;
+    let Some(run) = state.runs.get_mut(id) else { return };
+    let timeout_ms = run.spec.tasks[position as usize].pending_timeout_ms;
+    let Some(ready_ms) = run.ready_ms(position) else { return };
+    let task = &mut run.tasks[position as usize];
+    let was_pending = attempt.number == 1 || task.awaiting_image.contains(ordinal);
+    if !was_pending || !is_given_back {
+        task.awaiting_image.remove(ordinal);
+        return;
+    }
+    task.awaiting_image.insert(ordinal);
+
+    // If its timer has fired while it was placed, an entry that is due at once replaces that.
+    let is_listed = task.queued_later.iter().any(|later| later.ordinals().contains(&ordinal));
+    if !is_listed && ready_ms.saturating_add(timeout_ms) <= context.now_ms {
+        let ordinals = RangeSet::from_iter([ordinal]);
+        change_list(state, id, position, |task| add(task, ready_ms, &ordinals));
     }
 }
 
@@ -106,10 +136,17 @@ fn change_list(
         state.timers.clear(&timer);
     }
 
+    let has_image = !run.spec.tasks[position as usize].container.image.is_empty();
+    let may_come_back = |task: &TaskRun, later: QueuedLater| {
+        has_image
+            && state.level >= level::AWAITED_IMAGES
+            && task.live.range(later.ordinals()).any(|(_, live)| live.started_us == 0)
+    };
     let task = &mut run.tasks[position as usize];
     change(task);
     while let Some(later) = task.queued_later.get_min().copied()
         && never_placed(task, later.ordinals()).is_empty()
+        && !may_come_back(task, later)
     {
         task.queued_later.remove(&later);
     }
@@ -119,12 +156,16 @@ fn change_list(
     }
 }
 
-/// Those among `ordinals` that are queued and have had no attempt.
+/// Those among `ordinals` that wait and have had no attempt, or only such as were given back for their image.
 fn never_placed(task: &TaskRun, ordinals: RangeInclusive<u32>) -> RangeSet {
     let mut found = RangeSet::new();
     found.extend_from(&task.queued, ordinals.clone());
     for (ordinal, _) in task.retry_state.range(ordinals) {
-        found.remove(*ordinal);
+        if task.awaiting_image.contains(*ordinal) {
+            found.insert(*ordinal);
+        } else {
+            found.remove(*ordinal);
+        }
     }
     found
 }
@@ -136,21 +177,27 @@ fn end_elements(
     position: TaskPosition,
     wanted: &RangeSet,
 ) {
+    let Some(run) = state.run(id) else { return };
+    let awaiting_image = &run.tasks[position as usize].awaiting_image;
+    let lacks_image = state.has_failing_pull_for(&run.spec.tasks[position as usize])
+        || wanted.first().is_some_and(|ordinal| awaiting_image.contains(ordinal));
+    let why = if lacks_image {
+        "no node could provide its image and take it within its pending timeout"
+    } else {
+        "no node took it within its pending timeout"
+    };
+
     let termination = Termination {
         run: id,
         task: position,
         wanted,
         state: TaskState::Dead,
         stop: None,
-        because: &Arc::new(Cause::new(
-            Actor::Timeout,
-            "no node took it within its pending timeout",
-        )),
-        failure: (125, "dead: no node took it within its pending timeout"),
+        because: &Arc::new(Cause::new(Actor::Timeout, why)),
+        failure: (125, &format!("dead: {why}")),
     };
     let (ended, _) = termination::terminate_elements(state, context, &termination);
     if ended > 0 {
         termination::if_too_many_failed(state, context, id, position);
     }
-    end::remove_run_if_ended(state, context, id);
 }

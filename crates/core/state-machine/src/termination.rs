@@ -244,6 +244,7 @@ fn remove_waiting(task: &mut TaskRun, ended: &RangeSet) -> Vec<(u32, u64)> {
         task.blocked.remove_range(range.clone());
         task.queued.remove_range(range.clone());
         task.delayed.remove_range(range.clone());
+        task.awaiting_image.remove_range(range.clone());
         task.progress.remove(range.clone());
         let tried: Vec<u32> = task.retry_state.range(range).map(|(&ordinal, _)| ordinal).collect();
         for ordinal in tried {

@@ -1,11 +1,11 @@
-//! Keeps tasks away from the nodes that cannot provide their directory or their container engine.
+//! Keeps tasks away from the nodes that cannot provide their directory, their container engine or their image.
 //!
 //! Such a need is a part of a task's shape only while some node has a fault about it. With every
 //! directory in the shapes, a plan would cost as much as there are directories in the queue.
 
 use std::collections::BTreeSet;
 
-use model::{NodeId, TaskSpec, UnfitFor};
+use model::{Ending, NodeId, NotStarted, Outcome, TaskSpec, UnfitFor, level};
 
 use crate::node::Node;
 use crate::state::State;
@@ -48,6 +48,23 @@ impl State {
     /// What a task needs and some node cannot provide.
     pub fn unmet_needs_of(&self, task: &TaskSpec) -> Vec<UnfitFor> {
         self.unmet_needs.iter().filter(|need| need.includes(task)).cloned().collect()
+    }
+
+    /// Whether some node is still trying to pull the image of a task.
+    pub(crate) fn has_failing_pull_for(&self, task: &TaskSpec) -> bool {
+        self.unmet_needs.iter().any(|need| need.image().is_some() && need.includes(task))
+    }
+
+    /// Whether an attempt has not started because its node, or that of another member of its gang, lacks the image.
+    pub(crate) fn is_given_back_for_image(&self, task: &TaskSpec, outcome: &Outcome) -> bool {
+        if task.container.image.is_empty() || self.level < level::AWAITED_IMAGES {
+            return false;
+        }
+        match outcome.ending {
+            Ending::NotStarted(NotStarted::Postponed(_)) => true,
+            Ending::NotStarted(NotStarted::Withdrawn) => self.has_failing_pull_for(task),
+            _ => false,
+        }
     }
 
     /// Stores a node's report of what it cannot provide. A missing directory that is new keeps no work away yet.

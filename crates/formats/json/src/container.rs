@@ -56,25 +56,36 @@ pub enum Pull {
     Never,
 }
 
-/// The image that all attempts of a run use for a name.
+/// The image that a name stands for in some tasks of a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct PinnedImage {
-    /// The name, as tasks have it.
+    /// The name, as one of these tasks has it.
     #[schema(example = "busybox:1.36")]
     pub name: String,
     /// Its digest in the registry: `sha256:…`; `null` for an image that was built or loaded.
     pub digest: Option<String>,
     /// Its id in the engine of the node that resolved the name: `sha256:…`.
     pub id: String,
+    /// The names of those tasks.
+    pub tasks: Vec<String>,
+    /// Whether only an earlier run has used it, of which this rerun keeps results.
+    pub inherited: bool,
 }
 
-impl From<&model::PinnedImage> for PinnedImage {
-    fn from(pinned: &model::PinnedImage) -> PinnedImage {
-        PinnedImage {
-            name: pinned.name.clone(),
-            digest: text(&pinned.digest),
-            id: pinned.id.clone(),
-        }
+impl PinnedImage {
+    /// Those of the run with this job.
+    pub fn all_of(job: &model::JobSpec) -> Vec<PinnedImage> {
+        let convert = |pinned: &model::PinnedImage| {
+            let tasks = pinned.tasks.iter().map_while(|task| job.tasks.get(task as usize));
+            PinnedImage {
+                name: pinned.name.clone(),
+                digest: text(&pinned.digest),
+                id: pinned.id.clone(),
+                tasks: tasks.map(|task| task.name.clone()).collect(),
+                inherited: pinned.role == model::ImageRole::Inherited,
+            }
+        };
+        job.resolved_images().map(convert).collect()
     }
 }
 

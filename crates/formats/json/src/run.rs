@@ -243,7 +243,7 @@ impl From<&api::GetRunResponse> for RunStatus {
         RunStatus {
             run: answer.run.as_ref().map(Run::from),
             job: spec.as_ref().map(Job::from),
-            images: spec.iter().flat_map(|spec| &spec.images).map(Into::into).collect(),
+            images: spec.iter().flat_map(crate::PinnedImage::all_of).collect(),
             elements: answer.elements.iter().map(Element::from).collect(),
             elements_total: answer.elements_total,
             canceled: answer.canceled.as_ref().map(Because::from),

@@ -204,10 +204,9 @@ fn warnings(view: &View, plan: &Plan, has_old_files: bool) -> Vec<String> {
 
 /// The first name of a repeated task's image that may stand for another image by now.
 fn kept_image(plan: &Plan) -> Option<&str> {
-    let tasks = plan.spec.tasks.iter().zip(&plan.rerun.tasks);
-    let repeated = tasks.filter(|(_, rerun)| !rerun.ordinals.is_empty());
-    let mut names = repeated.map(|(task, _)| task.container.image.as_str());
-    names.find(|name| !name.contains('@') && plan.spec.pinned_image(name).is_some())
+    let repeated = plan.rerun.tasks.iter().zip(0..).filter(|(rerun, _)| !rerun.ordinals.is_empty());
+    let kept = repeated.filter_map(|(_, task)| plan.spec.pinned_image(task));
+    kept.map(|pinned| pinned.name.as_str()).find(|name| !name.contains('@'))
 }
 
 /// The refusal of a rerun if no element of `id` has ended in one of `states`.

@@ -1,8 +1,9 @@
 //! Conversions of the container of a task.
 
-use model::{Container, PinnedImage, Pull, Volume};
+use model::{Container, ImageRole, PinnedImage, Pull, Volume};
 
 use crate::job;
+use crate::job::pinned_image::Role;
 
 impl From<&Container> for job::Container {
     fn from(container: &Container) -> Self {
@@ -24,6 +25,8 @@ impl From<&Container> for job::Container {
             no_init: container.no_init,
             entrypoint: container.entrypoint,
             pinned: None,
+            awaits_gang: false,
+            refresh: false,
         }
     }
 }
@@ -51,13 +54,27 @@ impl From<job::Container> for Container {
 }
 
 impl From<PinnedImage> for job::PinnedImage {
-    fn from(PinnedImage { name, id, digest }: PinnedImage) -> Self {
-        job::PinnedImage { name, id, digest }
+    fn from(PinnedImage { name, id, digest, tasks, role }: PinnedImage) -> Self {
+        let task_ranges = tasks.ranges().flat_map(|range| [*range.start(), *range.end()]).collect();
+        let role = match role {
+            ImageRole::Used => Role::Used,
+            ImageRole::Inherited => Role::Inherited,
+            ImageRole::Refreshed => Role::Refreshed,
+        };
+        job::PinnedImage { name, id, digest, task_ranges, role: role.into() }
     }
 }
 
 impl From<job::PinnedImage> for PinnedImage {
-    fn from(job::PinnedImage { name, id, digest }: job::PinnedImage) -> Self {
-        PinnedImage { name, id, digest }
+    fn from(pinned: job::PinnedImage) -> Self {
+        let role = match pinned.role() {
+            Role::Used => ImageRole::Used,
+            Role::Inherited => ImageRole::Inherited,
+            Role::Refreshed => ImageRole::Refreshed,
+        };
+        let (pairs, _) = pinned.task_ranges.as_chunks::<2>();
+        let ranges = pairs.iter().filter(|[first, last]| first <= last && *last < u32::MAX);
+        let tasks = ranges.map(|[first, last]| *first..=*last).collect();
+        PinnedImage { name: pinned.name, id: pinned.id, digest: pinned.digest, tasks, role }
     }
 }

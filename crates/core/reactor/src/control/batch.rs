@@ -21,11 +21,6 @@ pub(super) enum Origin {
         session: SessionId,
         number: u64,
     },
-    /// Pins the image that a node has found for this attempt.
-    Image {
-        session: SessionId,
-        attempt: model::Attempt,
-    },
     Plan,
     /// The ticks of schedules that are due.
     Ticks,

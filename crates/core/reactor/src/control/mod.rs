@@ -439,9 +439,6 @@ impl Control {
                 Origin::Report { session, number } => {
                     self.sessions.reported(session, number, effects);
                 }
-                Origin::Image { session, attempt } => {
-                    self.sessions.image_pinned(&self.state, session, attempt, effects);
-                }
                 Origin::Extensions(node) => {
                     self.sessions.send_extensions(&self.state, node, effects)
                 }

@@ -98,7 +98,7 @@ impl Worker {
 
     /// Records that the daemon has found a fault of this kind, or without a cause that it is gone.
     pub(super) fn set_own_fault(&mut self, now: Now, kind: FaultKind, cause: Option<String>) {
-        let mut faults = self.own_faults.faults().to_vec();
+        let mut faults = Vec::from_iter(self.own_faults.reports().cloned());
         faults.retain(|fault| fault.kind != kind);
         faults.extend(cause.map(|cause| NodeFault::new(kind, cause)));
         self.own_faults.update(faults, now.unix_ms);
@@ -110,7 +110,7 @@ impl Worker {
         if failing.is_empty() && !self.own_faults.has(FaultKind::GpuFails) {
             return;
         }
-        let mut faults = self.own_faults.faults().to_vec();
+        let mut faults = Vec::from_iter(self.own_faults.reports().cloned());
         faults.retain(|fault| fault.kind != FaultKind::GpuFails);
         faults.extend(failing);
         self.own_faults.update(faults, now.unix_ms);

@@ -1,14 +1,27 @@
-//! Asks the leader which image an attempt uses, until it answers.
+//! Asks the leader which image an attempt uses, until it answers, and reports the images that the node cannot get.
 
-use model::{Attempt, PinnedImage};
+use model::{Attempt, FaultKind, NodeFault, PinnedImage, UnfitFor};
+use proto::job::ImagePull;
 use proto::session::{FoundImage, UseImage};
 
-use super::{Effect, Worker, to_control};
+use super::{Effect, Now, Worker, to_control};
 
 impl Worker {
     /// Whether the supervisor holds this attempt: waiting, running, or ended but not forgotten.
     pub fn holds(&self, attempt: Attempt) -> bool {
         self.held.contains(&attempt)
+    }
+
+    /// Notes the pulls of the node. Those that keep work away are faults.
+    pub(super) fn set_pulls(&mut self, now: Now, pulls: Vec<ImagePull>) {
+        let failing = pulls.iter().filter_map(|pull| {
+            let unfit_for = UnfitFor::parse(&pull.unfit_for)?;
+            Some(NodeFault::new(FaultKind::PullFails, &pull.progress).keeping_away(unfit_for))
+        });
+        let others = self.own_faults.reports().filter(|fault| fault.kind != FaultKind::PullFails);
+        let faults: Vec<NodeFault> = others.cloned().chain(failing).collect();
+        self.own_faults.update(faults, now.unix_ms);
+        self.pulls = pulls;
     }
 
     pub(super) fn found_image(

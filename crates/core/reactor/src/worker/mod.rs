@@ -100,7 +100,7 @@ pub enum Effect {
     LeaveSession,
     /// Tell the operator that the node is registered from another machine.
     NotAdmitted(not_admitted::Reason),
-    /// Let an attempt start with this image, which may not be the one of its [`Event::FoundImage`].
+    /// Let an attempt start if this is the image of its [`Event::FoundImage`]. Otherwise get it, and report again.
     UseImage {
         /// The attempt.
         attempt: Attempt,
@@ -301,7 +301,7 @@ impl Worker {
             }
             Event::Pulling(pulls) if pulls == self.pulls => {}
             Event::Pulling(pulls) => {
-                self.pulls = pulls;
+                self.set_pulls(now, pulls);
                 self.condition(effects);
             }
             Event::FoundImage(attempt, found) => self.found_image(attempt, found, effects),

@@ -1,8 +1,8 @@
-//! `PinImage`: decides which image a name stands for in a run. The first node that reports one wins.
+//! `PinImage`: decides which image a task of a run uses. The first node that reports one wins.
 
 use std::sync::Arc;
 
-use model::{Attempt, PinnedImage, level};
+use model::{Attempt, ImageRole, PinnedImage, level};
 use proto::InvalidField;
 use proto::record::PinImage;
 
@@ -27,17 +27,23 @@ pub(crate) fn apply(state: &mut State, pin: &PinImage) -> Result<Answer, Refusal
     }
 
     let run = state.runs.get_if_decoded(id).ok_or(Refusal::UnknownRun { run: id })?;
-    let name = run.spec.tasks[attempt.element.task as usize].container.image.clone();
-    if run.spec.pinned_image(&name).is_some() {
+    let task = attempt.element.task;
+    if run.spec.pinned_image(task).is_some() {
         return Ok(Answer::Done);
     }
-    let pinned = PinnedImage { name, id: pin.id.clone(), digest: pin.digest.clone() };
+    let pinned = PinnedImage {
+        name: run.spec.tasks[task as usize].container.image.clone(),
+        id: pin.id.clone(),
+        digest: pin.digest.clone(),
+        tasks: run.spec.tasks_resolved_with(task),
+        role: ImageRole::Used,
+    };
     if pinned.name.is_empty() || !pinned.is_valid() {
         return Err(InvalidField("image").into());
     }
 
     let run = state.run_mut(id).ok_or(Refusal::UnknownRun { run: id })?;
-    Arc::make_mut(&mut run.spec).images.push(pinned);
+    Arc::make_mut(&mut run.spec).add_image(pinned);
     state.runs.measure_again(id);
     Ok(Answer::Done)
 }

@@ -16,6 +16,7 @@ use crate::context::Context;
 use crate::drain;
 use crate::element_followers;
 use crate::event::{AttemptEnded, Event};
+use crate::pending_timeout;
 use crate::run::{ActiveAttempt, Child, Failure, Progress, RetryState, Run, TaskRun};
 use crate::state::State;
 use crate::termination;
@@ -102,9 +103,14 @@ pub(super) fn end(
         }
     }
     update_graph(run, context, attempt, ordinal, final_state, &outcome, list);
+    let generation = run.generation();
+
+    if spec.pending_timeout_ms > 0 && !spec.container.image.is_empty() {
+        let is_given_back = final_state.is_none() && state.is_given_back_for_image(spec, &outcome);
+        pending_timeout::note_end(state, context, attempt, ordinal, is_given_back);
+    }
 
     // Release the attempt's resources, and record its usage.
-    let generation = run.generation();
     let occupancy = occupancy(state, context, spec, &live, &outcome);
     release(state, context, &job, generation, spec, &live, &outcome);
     note_run_time(state, context, &job, element, &live, checkpointed_ms, &outcome);

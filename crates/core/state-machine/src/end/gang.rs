@@ -30,9 +30,10 @@ pub(super) fn end_member(state: &mut State, context: &mut Context, member: Attem
     let Element { run: id, task: position, index: rank } = member.element;
     let tries_another_node =
         avoidance::grant_gang_another_start(state, context, member.element, outcome);
-    let Some(run) = state.runs.get_mut(id) else { return };
-    let job = run.spec.clone();
+    let Some(job) = state.run(id).map(|run| run.spec.clone()) else { return };
     let spec = &job.tasks[position as usize];
+    let lacks_image = state.is_given_back_for_image(spec, outcome);
+    let Some(run) = state.runs.get_mut(id) else { return };
     let task = &run.tasks[position as usize];
     let Some(live) = task.live.get(&rank) else { return };
 
@@ -62,9 +63,12 @@ pub(super) fn end_member(state: &mut State, context: &mut Context, member: Attem
 
     // End this member, and the successful members that were waiting for it.
     let decided = if is_first {
-        verdict_of_first(spec, live, member_verdict)
+        // No member starts before all have the image.
+        let is_unstarted = |live: &ActiveAttempt| live.started_us == 0 && live.succeeded.is_none();
+        let may_have_begun = !lacks_image || !task.live.values().all(is_unstarted);
+        verdict_of_first(spec, live, member_verdict, may_have_begun)
     } else {
-        verdict_of_later(spec, task, member_verdict, outcome)
+        verdict_of_later(spec, task, live, member_verdict, outcome)
     };
     let reason = match decided {
         SUCCEEDED => format!("member {rank} has succeeded"),
@@ -106,7 +110,15 @@ fn wait_for_others(run: &mut Run, member: Attempt, outcome: Outcome) {
 
 /// Decides whether the whole gang is retried. `live` is the member that ends first. `alone` is the
 /// decision that would apply to this member if it were not in a gang.
-fn verdict_of_first(spec: &TaskSpec, live: &ActiveAttempt, alone: Verdict) -> Verdict {
+fn verdict_of_first(
+    spec: &TaskSpec,
+    live: &ActiveAttempt,
+    alone: Verdict,
+    may_have_begun: bool,
+) -> Verdict {
+    if !may_have_begun {
+        return alone;
+    }
     match alone {
         // End an `at_most_once` gang as lost instead of retrying it. Even if this member never
         // started, other members may have, and a retry would run them a second time.
@@ -120,10 +132,21 @@ fn verdict_of_first(spec: &TaskSpec, live: &ActiveAttempt, alone: Verdict) -> Ve
 /// Decides whether a gang member that is not the first to end is retried. It follows the decision
 /// for the first member, which is recorded in `task`. `alone` is the decision that would apply to
 /// this member if it were not in a gang.
-fn verdict_of_later(spec: &TaskSpec, task: &TaskRun, alone: Verdict, outcome: &Outcome) -> Verdict {
+fn verdict_of_later(
+    spec: &TaskSpec,
+    task: &TaskRun,
+    live: &ActiveAttempt,
+    alone: Verdict,
+    outcome: &Outcome,
+) -> Verdict {
     if let Some((_, retry)) = task.retry_state.get_min() {
         let must_not_repeat = spec.at_most_once || spec.on_lost == OnLost::Fail;
         if outcome.ending == Ending::Gone && must_not_repeat {
+            return Verdict::Final(TaskState::Lost);
+        }
+        // The gang was given back for its image, but the start of this member had not been reported yet.
+        let has_started = !matches!(outcome.ending, Ending::NotStarted(_));
+        if spec.at_most_once && has_started && retry.failures == live.failures {
             return Verdict::Final(TaskState::Lost);
         }
         return Verdict::Retry { failures: retry.failures, losses: retry.losses, delay_ms: 0 };

@@ -75,6 +75,8 @@ pub struct TaskRun {
     pub retry_state: OrdMap<u32, RetryState>,
     /// Ordinals of the elements that were queued again after a failed start, without using a retry.
     pub failed_starts: RangeSet,
+    /// Ordinals of the elements whose pending timeout goes on, because they were only ever given back for their image.
+    pub awaiting_image: RangeSet,
     /// The current attempts of placed elements, by ordinal.
     pub live: OrdMap<u32, ActiveAttempt>,
     /// The checkpoints of elements that have not ended.

@@ -285,6 +285,7 @@ fn task<'a>(
         queued: proto::ranges(&task_run.queued),
         delayed: proto::ranges(&task_run.delayed),
         failed_starts: proto::ranges(&task_run.failed_starts),
+        awaiting_image: proto::ranges(&task_run.awaiting_image),
         ended: task_run.ended.iter().map(count).collect(),
         failure: task_run.first_failure.as_ref().map(|failure| Failure {
             ordinal: failure.ordinal,

@@ -84,6 +84,7 @@ impl RunBuilder {
         task.queued = proto::element_ranges(&item.queued).collect();
         task.delayed = proto::element_ranges(&item.delayed).collect();
         task.failed_starts = proto::element_ranges(&item.failed_starts).collect();
+        task.awaiting_image = proto::element_ranges(&item.awaiting_image).collect();
 
         for count in item.ended {
             let state: TaskState =

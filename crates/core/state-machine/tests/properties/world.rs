@@ -104,14 +104,15 @@ impl World {
         self.clock = LeaderClock::default();
     }
 
-    /// A run has one image for each name, which never changes.
+    /// A task has one image, which never changes.
     fn check_images(&mut self) {
         for id in self.state.runs().ids() {
             let Some(run) = self.state.runs().get_if_decoded(id) else { continue };
-            let images = &run.spec.images;
-            let before = self.images.insert(id, images.clone()).unwrap_or_default();
-            assert!(images.starts_with(&before), "{before:?} became {images:?}");
-            assert!(images.iter().all(|one| run.spec.pinned_image(&one.name) == Some(one)));
+            let before = self.images.insert(id, run.spec.images.clone()).unwrap_or_default();
+            for image in before.iter().chain(&run.spec.images) {
+                let id_of = |task| run.spec.pinned_image(task).map(|pinned| &pinned.id);
+                assert!(image.tasks.iter().all(|task| id_of(task) == Some(&image.id)), "{image:?}");
+            }
         }
     }
 

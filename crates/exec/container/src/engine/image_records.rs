@@ -121,6 +121,12 @@ impl Records {
         Ok(Access::Granted)
     }
 
+    /// Whether a pull of the node has brought the image.
+    pub(super) fn is_own(&self, id: &str) -> io::Result<bool> {
+        let _lock = self.lock();
+        Ok(self.record(id)?.is_some_and(|record| record.is_own))
+    }
+
     /// Notes that the pull `key` begins, while the engine has the images `present`.
     pub(super) fn begin(&self, key: &str, repository: &str, present: &[Image]) -> io::Result<()> {
         let _lock = self.lock();

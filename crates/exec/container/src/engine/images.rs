@@ -104,6 +104,11 @@ impl Images {
         fetch(Reference { digest: Some(digest), ..name }, Some(identity))
     }
 
+    /// Whether the node has pulled the image with this id. Any other was built, loaded or pulled by somebody else.
+    pub fn has_pulled(&self, id: &str) -> Result<bool, Failure> {
+        self.records.is_own(id).map_err(unnoted)
+    }
+
     /// Pulls an image, or has the registry confirm that the task may use it. Only one call at a time may have the same
     /// [`Requester::key`].
     pub fn fetch(

@@ -17,7 +17,6 @@ mod parts;
 mod progress;
 mod pull;
 mod pull_failure;
-mod reference;
 mod request;
 mod rights;
 mod session;
@@ -38,6 +37,8 @@ pub use logins::{Requester, TaskUser};
 pub use pull::Patience;
 pub use pull_failure::{Failure, FailureKind, PullError};
 pub use reference::Reference;
+
+use model::job::image_reference as reference;
 use rustix::fs::{Access, access};
 pub(crate) use session::run;
 pub use traits::{enforcement, measured};

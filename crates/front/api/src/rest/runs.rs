@@ -189,7 +189,7 @@ fn detail(detail: query::RunDetail) -> RunDetail {
     RunDetail {
         run: Run::from(&summary),
         job: Job::from(&*spec),
-        images: spec.images.iter().map(Into::into).collect(),
+        images: json::PinnedImage::all_of(&spec),
         canceled: canceled.map(|cause| (&job::Because::from(cause)).into()),
         rerun_of: rerun_of.map(|run| run.0),
         kept: kept.map(|cause| (&job::Because::from(cause)).into()),

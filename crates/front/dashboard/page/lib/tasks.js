@@ -20,8 +20,10 @@ export const isMoreUrgent = (state, other) => !other || URGENCY.indexOf(state) <
 /** The name of a task's image, with its digest or id once the run has resolved it. */
 export function imageOf(task, images = []) {
   const name = task.container?.image;
-  const pinned = images.find((one) => one.name === name);
-  return pinned && !name.includes("@") ? `${name} (${pinned.digest ?? pinned.id})` : name;
+  const digests = images
+    .filter((one) => one.tasks.includes(task.name) && (one.inherited || !name.includes("@")))
+    .map((one) => `${one.digest ?? one.id}${one.inherited ? " for inherited results" : ""}`);
+  return digests.length > 0 ? `${name} (${digests.join(", ")})` : name;
 }
 
 /** The values of its parameters, by name. */

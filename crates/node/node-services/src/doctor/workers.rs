@@ -1,6 +1,9 @@
 //! Checks the nodes that run tasks, by the state and by what they tell the leader.
 
+use std::collections::BTreeSet;
+
 use model::job::alerts::Trouble;
+use model::job::image_reference::Reference;
 use model::repairs::{REBOOT, RESTART, SHOW_LOG, SHOW_SPACE};
 use model::text::size;
 use model::{Controllers, FaultKind, FindingKind as Kind, NodeCondition, NodeId};
@@ -29,6 +32,7 @@ pub(super) fn check(evidence: &Evidence, found: &mut Findings) {
                 found.rule_out(Trouble::NodeLost, &name, format!("node {name} is back"));
                 check_condition(node, &name, connection, found);
                 check_directories(node, &name, found);
+                check_pulls(&name, &connection.condition, found);
                 check_disk(&name, connection, found);
                 check_forwarding(&name, connection, found);
                 check_gpus(node, &name, connection, found);
@@ -132,6 +136,21 @@ fn check_directories(node: &Node, name: &str, found: &mut Findings) {
 
     let summary = format!("node {name} lacks a directory that tasks use on other nodes");
     let detail = format!("{summary}: {}", some_of(paths));
+    let finding = Finding::of_node(Kind::NodeAvoided, name, summary).with_repair(repair, command);
+    found.add(Finding { detail: Some(detail), ..finding });
+}
+
+/// Names the registries from which a node cannot pull. It is only advice, since any user can mistype one.
+fn check_pulls(name: &str, condition: &NodeCondition, found: &mut Findings) {
+    let failing = || condition.reports().filter(|fault| fault.kind == FaultKind::PullFails);
+    let Some(first) = failing().next() else { return };
+    let Some((repair, command)) = first.kind.traits().repair else { return };
+    let images = failing().filter_map(|fault| fault.unfit_for.image());
+    let registries = BTreeSet::from_iter(images.map(|image| Reference::parse(image).registry));
+
+    let summary = format!("node {name} cannot pull from a registry");
+    let registries = some_of(Vec::from_iter(registries));
+    let detail = format!("node {name} cannot pull from {registries}: {}", first.cause);
     let finding = Finding::of_node(Kind::NodeAvoided, name, summary).with_repair(repair, command);
     found.add(Finding { detail: Some(detail), ..finding });
 }

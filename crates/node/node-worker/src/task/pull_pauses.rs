@@ -13,7 +13,9 @@ const RATE_LIMIT_PAUSES: Backoff = Backoff::ms(10_000, 300_000);
 /// How long a registry may be silent. A mirror may first fetch or scan the image, so each stall doubles it.
 const SILENCES: Backoff = Backoff::ms(120_000, 960_000);
 const ENGINE_SILENCE_MAX: Duration = Duration::from_secs(3600);
-/// How long an attempt waits out an outage on one node. It holds room there, and another node may reach the registry.
+/// How long attempts hold their room for a pull that has failed. After that, the node goes on without them.
+pub(super) const ROOM_WAIT: Duration = Duration::from_secs(5);
+/// How long the node tries during an outage, before it takes an attempt again to learn that the image is still wanted.
 pub(super) const OUTAGE_WAIT: Duration = Duration::from_secs(300);
 /// How long it waits after errors that may as well last for ever.
 const UNCLEAR_WAIT: Duration = Duration::from_secs(120);
@@ -35,7 +37,7 @@ struct RateLimit {
     next_request_at: Instant,
 }
 
-/// The failures of one attempt's tries.
+/// The failures of the tries for one image.
 #[derive(Debug, Default)]
 pub(super) struct Tries {
     failures: u32,
@@ -47,6 +49,12 @@ pub(super) struct Tries {
 /// The limits for a pull of an image that has stalled so often in a row.
 pub(super) fn patience(stalls: u32) -> Patience {
     Patience { registry: SILENCES.after(stalls.saturating_add(1)), engine: ENGINE_SILENCE_MAX }
+}
+
+/// Whether the attempts that wait for a pull leave the node after such a failure. They stay while the node makes room,
+/// and the health check decides about an engine that is down.
+pub(super) fn frees_room(kind: FailureKind) -> bool {
+    !matches!(kind, FailureKind::NoEngine | FailureKind::NoRoomYet)
 }
 
 impl Registry {

@@ -1,9 +1,10 @@
-//! What a node tells the cluster about its pulls, for `why`.
+//! What a node tells the cluster about its pulls, for `why` and to keep work away.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use model::UnfitFor;
 use proto::job::ImagePull;
 use tokio::sync::watch;
 
@@ -12,7 +13,7 @@ use tokio::sync::watch;
 pub(super) struct Reports {
     next_number: AtomicU64,
     /// By image and number. Pulls with different logins may have the same image.
-    texts: Mutex<BTreeMap<(String, u64), String>>,
+    pulls: Mutex<BTreeMap<(String, u64), ImagePull>>,
     published: watch::Sender<Vec<ImagePull>>,
 }
 
@@ -33,15 +34,14 @@ impl Reports {
         Report { reports: self.clone(), key: (image.to_owned(), number) }
     }
 
-    fn change(&self, change: impl FnOnce(&mut BTreeMap<(String, u64), String>)) {
-        let mut texts = self.texts.lock().unwrap_or_else(PoisonError::into_inner);
-        change(&mut texts);
+    fn change(&self, change: impl FnOnce(&mut BTreeMap<(String, u64), ImagePull>)) {
+        let mut by_key = self.pulls.lock().unwrap_or_else(PoisonError::into_inner);
+        change(&mut by_key);
 
-        let mut pulls: Vec<ImagePull> = texts
-            .iter()
-            .map(|((image, _), text)| ImagePull { image: image.clone(), progress: text.clone() })
-            .collect();
-        pulls.dedup_by(|later, first| later.image == first.image);
+        let mut pulls: Vec<ImagePull> = by_key.values().cloned().collect();
+        pulls.dedup_by(|later, first| {
+            later.image == first.image && later.unfit_for == first.unfit_for
+        });
         if *self.published.borrow() != pulls {
             self.published.send_replace(pulls);
         }
@@ -50,12 +50,22 @@ impl Reports {
 
 impl Report {
     pub(super) fn say(&self, text: String) {
-        self.reports.change(|texts| _ = texts.insert(self.key.clone(), text));
+        self.change(|pull| pull.progress = text);
+    }
+
+    /// Has the cluster take this work back and place no more of it, or with `None` ends that.
+    pub(super) fn keep_away(&self, work: Option<&UnfitFor>) {
+        self.change(|pull| pull.unfit_for = work.map(UnfitFor::to_string).unwrap_or_default());
+    }
+
+    fn change(&self, change: impl FnOnce(&mut ImagePull)) {
+        let first = || ImagePull { image: self.key.0.clone(), ..ImagePull::default() };
+        self.reports.change(|pulls| change(pulls.entry(self.key.clone()).or_insert_with(first)));
     }
 }
 
 impl Drop for Report {
     fn drop(&mut self) {
-        self.reports.change(|texts| _ = texts.remove(&self.key));
+        self.reports.change(|pulls| _ = pulls.remove(&self.key));
     }
 }

@@ -1,7 +1,7 @@
-//! Gives an attempt the image of its run, and never another one (`docs/adr/0068-one-image.md`).
+//! Gives an attempt the image of its task, and never another one (`docs/adr/0068-one-image.md`).
 //!
-//! If the run had none when the attempt was assigned, the node resolves the name, and the attempt waits until the
-//! cluster has committed that image or another node's.
+//! If the task had none when the attempt was assigned, the node resolves the name, and the attempt waits until the
+//! cluster has committed that image or another node's. A member of a gang also waits until all members have it.
 
 use std::sync::Arc;
 
@@ -43,30 +43,38 @@ impl Undecided {
         self.staged.attempt.unwrap_or_default().into()
     }
 
-    /// The answer for the supervisor, now that the image of the run is known.
-    pub(super) async fn decide(self, images: Arc<Images>, pinned: PinnedImage) -> Staged {
-        if self.found.is_same_as(&pinned) {
-            return self.staged;
-        }
+    /// The answer for the supervisor, if the attempt may start with what the node has found.
+    pub(super) fn into_staged(self) -> Staged {
+        self.staged
+    }
+
+    /// Gets the image of the task instead of the one that the node has found.
+    pub(super) async fn replace(
+        self,
+        images: Arc<Images>,
+        pinned: PinnedImage,
+    ) -> Result<Box<Undecided>, Box<Staged>> {
         provide(images, self.wanted, pinned, self.staged).await
     }
 }
 
-/// Finds or pulls the image of a run, and records it or the failure in `staged`.
+/// Finds or pulls the image of a task. The error is the answer for the supervisor.
 pub(super) async fn provide(
     images: Arc<Images>,
     wanted: Wanted,
     pinned: PinnedImage,
     staged: Staged,
-) -> Staged {
-    match find_or_pull(images, wanted, &pinned).await {
-        Ok(provided) => with_image(staged, provided),
-        Err(PullError::Final(why)) => {
-            let error = PullError::Final(format!("{why}; {}", advice(&pinned)));
-            failed(staged, &pinned.name, &error)
+) -> Result<Box<Undecided>, Box<Staged>> {
+    let wanted = Wanted { refresh: false, ..wanted };
+    let error = match find_or_pull(images, wanted.clone(), &pinned).await {
+        Ok(provided) => {
+            let staged = with_image(staged, provided);
+            return Ok(Box::new(Undecided { staged, found: pinned, wanted }));
         }
-        Err(error) => failed(staged, &pinned.name, &error),
-    }
+        Err(PullError::Final(why)) => PullError::Final(format!("{why}; {}", advice(&pinned))),
+        Err(error) => error,
+    };
+    Err(Box::new(failed(staged, &pinned.name, &error)))
 }
 
 async fn find_or_pull(
@@ -102,7 +110,7 @@ async fn find_or_pull(
 
 /// What to do if a node cannot get the image of a run.
 fn advice(pinned: &PinnedImage) -> String {
-    let PinnedImage { name, id, digest } = pinned;
+    let PinnedImage { name, id, digest, .. } = pinned;
     let anew = format!("`windlass rerun --failed --image {name}` resolves the name again");
     if digest.is_empty() {
         return format!(
@@ -119,6 +127,7 @@ fn identity(name: &str, provided: &Provided) -> PinnedImage {
         name: name.to_owned(),
         id: provided.image.id.clone(),
         digest: provided.image.digest.clone().unwrap_or_default(),
+        ..PinnedImage::default()
     }
 }
 

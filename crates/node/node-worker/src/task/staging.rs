@@ -48,6 +48,12 @@ pub(super) enum Done {
     Collected(Ended),
 }
 
+impl From<Result<Box<Undecided>, Box<Staged>>> for Done {
+    fn from(result: Result<Box<Undecided>, Box<Staged>>) -> Done {
+        result.map_or_else(|failed| Done::Staged(*failed), Done::Resolved)
+    }
+}
+
 /// The attempts that have a directory, and the work on them.
 pub struct Staging {
     pub(super) images: Arc<Images>,
@@ -328,8 +334,11 @@ impl Staging {
         let users = self.users.clone();
         let container = stage.container.take().filter(|container| !container.image.is_empty());
         let pinned = container.as_ref().and_then(|container| container.pinned.clone());
+        let awaits_gang = container.as_ref().is_some_and(|container| container.awaits_gang);
         let mut wanted = container.map(|container| Wanted {
             task: (attempt.run, attempt.task),
+            name: pinned.as_ref().map_or(&container.image, |pinned| &pinned.name).clone(),
+            refresh: container.refresh,
             container: (*container).into(),
             login: stage
                 .registry_secret
@@ -380,14 +389,12 @@ impl Staging {
                 return Done::Staged(staged);
             }
             let Some(wanted) = wanted else { return Done::Staged(staged) };
-            if let Some(pinned) = pinned {
-                return Done::Staged(
-                    run_image::provide(images, wanted, (*pinned).into(), staged).await,
-                );
-            }
-            match run_image::resolve(images, wanted, staged).await {
-                Ok(undecided) => Done::Resolved(undecided),
-                Err(failed) => Done::Staged(*failed),
+            let Some(pinned) = pinned else {
+                return run_image::resolve(images, wanted, staged).await.into();
+            };
+            match run_image::provide(images, wanted, (*pinned).into(), staged).await {
+                Ok(provided) if !awaits_gang => Done::Staged(provided.into_staged()),
+                result => result.into(),
             }
         });
     }
@@ -402,7 +409,10 @@ impl Staging {
         let Some(undecided) = self.undecided.remove(&attempt) else { return };
         let images = self.images.clone();
         background::Essential.spawn_in(&mut self.work, "staging", async move {
-            Done::Staged(undecided.decide(images, pinned).await)
+            if undecided.found.is_same_as(&pinned) {
+                return Done::Staged(undecided.into_staged());
+            }
+            undecided.replace(images, pinned).await.into()
         });
     }
 

@@ -2,6 +2,7 @@
 
 mod approvals;
 mod changed;
+mod images;
 mod overtaken;
 mod params;
 mod past;
@@ -91,6 +92,7 @@ pub fn plan(
     }
 
     params::check(resolved.run, &resolved.spec, &spec, &repeated)?;
+    images::carry_over(&resolved.spec, &mut spec, topology.as_ref(), &repeated);
 
     let mut tasks = Vec::new();
     let mut kept_successes = Vec::new();

@@ -6,18 +6,19 @@ use state_machine::Node;
 use super::answer::{Reason, ReasonCode};
 use crate::view::View;
 
-/// The reason for a node that cannot provide a directory or the engine that the task needs.
+/// The reason for a node that cannot provide a directory, the engine or the image that the task needs.
 pub(super) fn unmet_need(view: &View, name: &str, node: &Node, task: &TaskSpec) -> Option<Reason> {
     let need = node.unmet_need_of(task)?;
     let mut text = format!("node {name} takes no {}", need.some_work()?);
     if let Some(fault) = faults(view, node).find(|fault| fault.unfit_for == *need) {
         text.push_str(&format!(": {fault}"));
     }
-    Some(Reason::new(
-        ReasonCode::NodeNotReady,
-        text,
-        "the node recovers; it is checked continuously",
-    ))
+    let change = if need.image().is_some() {
+        "the pull succeeds; the node tries again by itself"
+    } else {
+        "the node recovers; it is checked continuously"
+    };
+    Some(Reason::new(ReasonCode::NodeNotReady, text, change))
 }
 
 /// Continues a text about a lack of GPUs with those that have a fault or are drained. Empty if there are none.

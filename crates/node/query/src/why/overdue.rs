@@ -83,12 +83,12 @@ pub(super) fn starting(
     Reason::new(ReasonCode::Starting, text, change)
 }
 
-/// The reason for a task whose run has no image for it yet.
+/// The reason for a task whose image is not resolved yet.
 fn waits_for_image(context: &Context<'_>, task: TaskPosition, name: &str) -> Option<Reason> {
     let spec = context.spec(task);
     let image = &spec.container.image;
     let pins_images = context.view.state.pins_images();
-    if image.is_empty() || !pins_images || context.resolved.spec.pinned_image(image).is_some() {
+    if image.is_empty() || !pins_images || context.resolved.spec.pinned_image(task).is_some() {
         return None;
     }
 
@@ -97,7 +97,7 @@ fn waits_for_image(context: &Context<'_>, task: TaskPosition, name: &str) -> Opt
         ReasonCode::Starting,
         format!("it waits on node {name} until the cluster knows which image `{image}` stands for"),
         format!(
-            "a node {first}finds the image in its engine, and the cluster records it for the whole run"
+            "a node {first}finds the image in its engine, and the cluster records it for all attempts of the task"
         ),
     ))
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use model::job::image_reference::Reference;
 use model::outcome::signal_name;
 use model::{
     Attempt, Cause, NodeId, Outcome, PinnedImage, RangeSet, StopCause, TaskPosition, TaskState,
@@ -81,6 +82,7 @@ pub(super) fn groups(
             TaskState::Scheduled if prefetched => context.waits_for_room(node, &name, task),
             TaskState::Scheduled if context.view.is_ready(node) => context
                 .pulls(node, &name, task)
+                .or_else(|| context.pull_of_gang(run, task))
                 .unwrap_or_else(|| starting(context, task, first, &name)),
             TaskState::Scheduled => unready(&name),
             TaskState::Running => runs(context, run, first, progress, &name, task, &group),
@@ -125,6 +127,8 @@ pub(super) fn groups(
         {
             reason.text.push_str(note);
         }
+        // No timeout runs yet, and nothing says when the pull ends.
+        let waits_for_pull = reason.code == ReasonCode::PullsImage;
         reason.node = name;
         group.reasons.push(reason);
 
@@ -136,6 +140,7 @@ pub(super) fn groups(
             group.usual = context.usual(task, None);
         }
         if !prefetched
+            && !waits_for_pull
             && !has_succeeded
             && unstored.is_none()
             && matches!(state, TaskState::Scheduled | TaskState::Running)
@@ -238,14 +243,25 @@ impl Context<'_> {
     fn pulls(&self, node: NodeId, name: &str, task: TaskPosition) -> Option<Reason> {
         let image = &self.spec(task).container.image;
         let pulls = &self.view.connections.get(&node)?.pulls;
-        let pinned = self.resolved.spec.pinned_image(image).map(PinnedImage::reference);
-        let is_own = |name: &String| name == image || Some(name) == pinned.as_ref();
-        let ImagePull { image, progress } = pulls.iter().find(|pull| is_own(&pull.image))?;
+        let pinned = self.resolved.spec.pinned_image(task).map(PinnedImage::reference);
+        let in_full = |name: &String| Reference::parse(name).in_full();
+        let names = [Some(in_full(image)), pinned.as_ref().map(in_full)];
+        let is_own = |pull: &&ImagePull| names.contains(&Some(in_full(&pull.image)));
+        let ImagePull { image, progress, .. } = pulls.iter().find(is_own)?;
         Some(Reason::new(
             ReasonCode::PullsImage,
             format!("node {name} is pulling its image `{image}`: {progress}"),
             "the pull ends; it is tried again if it fails or stalls",
         ))
+    }
+
+    /// The reason for a member of a gang while the node of another member is pulling the image.
+    fn pull_of_gang(&self, run: &Run, task: TaskPosition) -> Option<Reason> {
+        self.spec(task).gang?;
+        let mut nodes = run.tasks[task as usize].live.values().map(|live| live.node);
+        let pull = nodes.find_map(|node| self.pulls(node, &self.view.node_name(node), task))?;
+        let text = format!("its gang starts when all members have the image, and {}", pull.text);
+        Some(Reason { text, ..pull })
     }
 
     fn waits_for_room(&self, node: NodeId, name: &str, task: TaskPosition) -> Reason {

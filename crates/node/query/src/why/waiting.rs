@@ -463,7 +463,8 @@ fn since(run: &Run, of: &TaskRun, ordinals: &RangeSet) -> u64 {
         of.retry_state.range(range.clone()).take(SCANNED_MAX).count() as u64
             <= u64::from(*range.end() - *range.start())
     };
-    if ordinals.ranges().next().is_some_and(is_fresh) {
+    let awaits_image = ordinals.first().is_some_and(|first| of.awaiting_image.contains(first));
+    if awaits_image || ordinals.ranges().next().is_some_and(is_fresh) {
         let mut later = of.queued_later.iter().take(SCANNED_MAX);
         let first = ordinals.first().unwrap_or_default();
         let own_ms = later.find(|later| later.ordinals().contains(&first)).map(|later| later.at_ms);

@@ -3,7 +3,10 @@
 use std::borrow::Cow;
 
 use model::job::graph::reference;
-use model::{Attempt, Container, Element, Fence, NodeId, RunId, StopCause, TaskPosition, instant};
+use model::{
+    Attempt, Container, Element, Fence, NodeId, PinnedImage, RunId, StopCause, TaskPosition,
+    instant,
+};
 use prost::Message;
 use proto::job::{self, AssignedElement, AttemptEnd, AttemptStart, StopAttempts, WithdrawAttempts};
 use proto::record::{self, command::Kind};
@@ -207,7 +210,7 @@ fn task_for_node(state: &State, run: &Run, position: TaskPosition, ordinal: u32)
         files.uploads.extend(run.needed_artifacts(position, ordinal));
     }
     if let Some(container) = &mut task.container {
-        name_pinned_image(&run.spec, container);
+        name_pinned_image(&run.spec, position, container);
     }
     if task.checkpoint.is_some() {
         resume(&mut task, run.tasks[position as usize].progress.get(ordinal));
@@ -230,11 +233,22 @@ fn task_for_node(state: &State, run: &Run, position: TaskPosition, ordinal: u32)
     task
 }
 
-/// Puts the image of the run into an assignment. It replaces the name too, for executors that read nothing else.
-fn name_pinned_image(job: &model::JobSpec, container: &mut job::Container) {
-    let Some(pinned) = job.pinned_image(&container.image) else { return };
+/// The image of a task, under the name that this task gives it.
+pub(super) fn pinned_for_node(job: &model::JobSpec, task: TaskPosition) -> Option<PinnedImage> {
+    let PinnedImage { id, digest, .. } = job.pinned_image(task)?;
+    let name = job.tasks[task as usize].container.image.clone();
+    Some(PinnedImage { name, id: id.clone(), digest: digest.clone(), ..PinnedImage::default() })
+}
+
+/// Puts the image of a task into its assignment. It replaces the name too, for executors that read nothing else.
+fn name_pinned_image(job: &model::JobSpec, task: TaskPosition, container: &mut job::Container) {
+    let Some(pinned) = pinned_for_node(job, task) else {
+        container.refresh = job.refreshes_image(&container.image);
+        return;
+    };
     container.image = pinned.reference();
-    container.pinned = Some(Box::new(pinned.clone().into()));
+    container.pinned = Some(Box::new(pinned.into()));
+    container.awaits_gang = job.tasks[task as usize].gang.is_some();
     // Another pull would bring the same image.
     if container.pull() == job::container::Pull::Always {
         container.set_pull(job::container::Pull::Missing);

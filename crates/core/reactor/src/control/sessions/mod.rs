@@ -58,6 +58,8 @@ pub(super) struct Sessions {
     availability_cache: AvailabilityCache,
     /// The nodes whose attempts may need other extensions.
     to_review: BTreeSet<NodeId>,
+    /// What nodes have found for the attempts that wait to be told their image.
+    found_images: BTreeMap<Attempt, images::Found>,
 }
 
 #[derive(Debug)]
@@ -153,6 +155,7 @@ impl Sessions {
             published: Connections::new(),
             availability_cache: AvailabilityCache::default(),
             to_review: BTreeSet::new(),
+            found_images: BTreeMap::new(),
         }
     }
 
@@ -482,6 +485,7 @@ impl Sessions {
                 _ => {}
             }
         }
+        self.answer_found_images(state, effects);
     }
 
     /// Sends placed elements to their node, unless its session has another epoch or has them already.

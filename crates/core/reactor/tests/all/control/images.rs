@@ -1,17 +1,47 @@
-//! Two nodes that have different versions of an image, and start the same array.
+//! Two nodes that have different versions of an image, and start the same array or gang.
 
 use proto::job::{self, Attempt};
 use proto::session::FoundImage;
 
 use super::*;
 
+fn first_attempt(index: u32) -> Attempt {
+    let element = model::Element { run: RunId(1), task: 0, index };
+    model::Attempt { element, number: 1 }.into()
+}
+
 impl World {
     /// Nodes 1 and 2 have the sessions and the elements with their numbers.
     fn with_array_on_two_nodes() -> World {
+        let array = model::ArraySpec::parse("0-2").ok();
+        let mut world = World::with_two_engines(TaskSpec { array, ..TaskSpec::new(Vec::new()) });
+        world.place_element(1, 1);
+        world.place_element(2, 2);
+        world
+    }
+
+    /// Node 1 has the members 0 and 1, and node 2 the member 2.
+    fn with_gang_on_two_nodes() -> World {
+        let mut task = TaskSpec::new(Vec::new());
+        task.gang = Some(model::Gang { size: 3, share_nodes: true, first_only: false });
+        task.fill_gang();
+        let mut world = World::with_two_engines(task);
+        let on =
+            |node: u8, members| record::GangNode { node_id: vec![node; 16], epoch: 1, members };
+        let nodes = vec![on(1, 2), on(2, 1)];
+        let gangs = vec![record::PlaceGang { run: 1, nodes, ..Default::default() }];
+        world.handle(Event::Planned(Plan {
+            gangs,
+            places_before_gangs: vec![0],
+            ..Plan::default()
+        }));
+        world.commit();
+        world
+    }
+
+    fn with_two_engines(mut task: TaskSpec) -> World {
         let mut world = World::founded();
         // Before any node is there, so that nothing is placed at once.
-        let mut task = TaskSpec::new(Vec::new());
-        task.array = model::ArraySpec::parse("0-2").ok();
         task.container.image = "tool:1".to_owned();
         task.container.pull = model::Pull::Always;
         world.submit_task(1, task);
@@ -34,9 +64,6 @@ impl World {
             world.say(node.into(), to_control::Kind::Hello(hello));
             world.commit();
         }
-
-        world.place_element(1, 1);
-        world.place_element(2, 2);
         world
     }
 
@@ -49,8 +76,11 @@ impl World {
     }
 
     fn find(&mut self, node: u8, digest: &str) {
-        let element = model::Element { run: RunId(1), task: 0, index: node.into() };
-        let attempt = Some(Attempt::from(model::Attempt { element, number: 1 }));
+        self.find_for(node.into(), node, digest);
+    }
+
+    fn find_for(&mut self, index: u32, node: u8, digest: &str) {
+        let attempt = Some(first_attempt(index));
         let found = FoundImage { attempt, id: format!("id:{node}"), digest: digest.to_owned() };
         self.say(node.into(), to_control::Kind::FoundImage(found));
     }
@@ -85,7 +115,7 @@ fn both_nodes_are_told_the_first_image_once_it_is_committed() {
     world.find(1, "sha256:a");
     assert_eq!(world.used(), []);
     world.commit();
-    assert_eq!(world.used(), [(2, "sha256:b"), (1, "sha256:b")]);
+    assert_eq!(world.used(), [(1, "sha256:b"), (2, "sha256:b")]);
 
     world.place_element(1, 0);
     let container = world.last_assigned_container();
@@ -105,5 +135,33 @@ fn a_lost_proposal_decides_nothing_and_the_nodes_are_welcomed_again() {
     world.find(1, "sha256:a");
     world.commit();
     world.find(2, "sha256:b");
-    assert_eq!(world.used(), [(1, "sha256:a"), (2, "sha256:a")]);
+    assert_eq!(world.used(), [(2, "sha256:a"), (1, "sha256:a"), (2, "sha256:a")]);
+}
+
+#[test]
+fn a_gang_starts_when_all_members_have_its_image() {
+    let mut world = World::with_gang_on_two_nodes();
+    world.find_for(0, 1, "sha256:a");
+    world.find_for(1, 1, "sha256:a");
+    world.commit();
+    assert_eq!(world.used(), []);
+
+    world.find_for(2, 2, "sha256:b");
+    assert_eq!(world.used(), [(2, "sha256:a")], "it has to get that image first");
+    world.find_for(2, 2, "sha256:a");
+    assert_eq!(world.used()[1..], [(1, "sha256:a"), (1, "sha256:a"), (2, "sha256:a")]);
+}
+
+#[test]
+fn a_gang_does_not_wait_for_a_member_that_has_started_without_asking() {
+    let mut world = World::with_gang_on_two_nodes();
+    world.find_for(0, 1, "sha256:a");
+    world.find_for(1, 1, "sha256:a");
+    world.commit();
+
+    let starts = vec![job::AttemptStart { attempt: Some(first_attempt(2)), started_us: 1 }];
+    let report = proto::session::Report { number: 1, starts, ends: Vec::new() };
+    world.say(2, to_control::Kind::Report(report));
+    world.commit();
+    assert_eq!(world.used(), [(1, "sha256:a"), (1, "sha256:a")]);
 }

@@ -1,6 +1,6 @@
 //! With `needs: ["a[*]"]`, the pending timeout of each element counts from when it was queued.
 
-use model::{ArraySpec, JobSpec, RunId, TaskSpec, level};
+use model::{ArraySpec, Ending, JobSpec, NotStarted, Outcome, RunId, TaskSpec, level};
 use proto::record::{self, Batch, Command, Header, command::Kind};
 use state_machine::{Answer, State};
 
@@ -9,6 +9,7 @@ use crate::world::{rendered, restored};
 
 const TIMEOUT_MS: u64 = 2_000;
 const ELEMENTS: u32 = 4;
+const WITHDRAWN: Ending = Ending::NotStarted(NotStarted::Withdrawn);
 const NONE: [u32; 0] = [];
 
 /// A cluster with one run of the arrays `a` and `b`. It goes on from a snapshot after each batch.
@@ -19,6 +20,10 @@ struct Cluster {
 
 impl Cluster {
     fn new(level: u32) -> Cluster {
+        Cluster::with(level, |_| ())
+    }
+
+    fn with(level: u32, change_second: impl FnOnce(&mut TaskSpec)) -> Cluster {
         let array = |name: &str| TaskSpec {
             name: name.into(),
             array: Some(ArraySpec { first: 1, last: ELEMENTS, step: 1, parallel_max: 0 }),
@@ -27,6 +32,7 @@ impl Cluster {
         let mut second = TaskSpec { pending_timeout_ms: TIMEOUT_MS, ..array("b") };
         second.graph.needs = vec!["a[*]".to_owned()].into();
         second.graph.rule = model::Rule::AllDone;
+        change_second(&mut second);
         let job =
             proto::encode_job(&JobSpec { tasks: vec![array("a"), second], ..JobSpec::default() });
 
@@ -62,6 +68,26 @@ impl Cluster {
         let picks = vec![record::Pick { run: 1, task: 1, ordinals, ..Default::default() }];
         let place = record::Place { node_id: node_id(0).to_bytes(), epoch: 1, picks };
         self.apply(time_ms, Kind::Place(place));
+    }
+
+    /// Lets the node report that it cannot pull the image `tool`, or that it takes such tasks again.
+    fn fail_pull(&mut self, time_ms: u64, is_failing: bool) {
+        let unmet_needs =
+            Vec::from_iter(is_failing.then(|| "image:docker.io/library/tool:latest".into()));
+        let node_id = node_id(0).to_bytes();
+        let set = record::SetNodeCondition { node_id, epoch: 1, unmet_needs, ..Default::default() };
+        self.apply(time_ms, Kind::SetNodeCondition(set));
+    }
+
+    fn end(&mut self, time_ms: u64, ordinal: u32, ending: Ending) {
+        let run = self.state.run(RunId(1)).unwrap();
+        let attempt = run.attempt(RunId(1), 1, ordinal, run.tasks[1].live[&ordinal].number);
+        let stopped = (ending == WITHDRAWN).then_some(model::StopCause::Drain);
+        let outcome = Some(Outcome { stopped, ..Outcome::from_ending(ending) }.into());
+        let ends = vec![proto::job::AttemptEnd { attempt: Some(attempt.into()), outcome }];
+        let report =
+            record::Report { node_id: node_id(0).to_bytes(), epoch: 1, ends, starts: vec![] };
+        self.apply(time_ms, Kind::Report(report));
     }
 
     /// The elements of `b` that are still queued at this time.
@@ -130,4 +156,52 @@ fn an_element_without_a_limit_gets_one_when_the_level_rises() {
     cluster.level = level::HIGHEST;
     assert_eq!(cluster.queued_at(61_999), [2]);
     assert_eq!(cluster.queued_at(62_000), NONE);
+}
+
+#[test]
+fn the_timeout_goes_on_for_elements_that_are_given_back_for_their_image() {
+    let mut cluster = Cluster::with(level::HIGHEST, |task| task.container.image = "tool".into());
+    for (ordinal, time_ms) in [(0, 1_000), (1, 2_000), (2, 2_100), (3, 2_200)] {
+        cluster.queue(time_ms, ordinal);
+        cluster.place(time_ms, ordinal);
+    }
+    cluster.end(2_300, 3, Ending::Gone);
+    cluster.place(2_300, 3);
+
+    cluster.fail_pull(2_500, true);
+    for ordinal in [0, 1, 3] {
+        cluster.end(2_500, ordinal, WITHDRAWN);
+    }
+    cluster.fail_pull(2_600, false);
+    assert_eq!(cluster.queued_at(2_999), [0, 1, 3]);
+    assert_eq!(cluster.queued_at(3_999), [1, 3]);
+    assert_eq!(cluster.queued_at(4_000), [3]);
+
+    // The time of this one has passed on its node.
+    cluster.fail_pull(9_000, true);
+    cluster.end(9_000, 2, WITHDRAWN);
+    assert_eq!(cluster.queued_at(9_001), [3], "it has run before");
+}
+
+#[test]
+fn a_gang_that_runs_at_most_once_waits_for_its_image_unless_a_member_has_started() {
+    for (second_end, queued) in [(WITHDRAWN, vec![0, 1]), (Ending::Exited { code: 0 }, vec![])] {
+        let mut cluster = Cluster::with(level::HIGHEST, |task| {
+            task.container.image = "tool".into();
+            task.graph.needs = Vec::<String>::new().into();
+            task.at_most_once = true;
+            task.gang = Some(model::Gang { size: 2, share_nodes: true, first_only: false });
+            task.array = None;
+            task.fill_gang();
+        });
+        let nodes = vec![record::GangNode { node_id: node_id(0).to_bytes(), epoch: 1, members: 2 }];
+        cluster.apply(
+            2,
+            Kind::PlaceGang(record::PlaceGang { run: 1, task: 1, nodes, borrows: false }),
+        );
+        cluster.fail_pull(3, true);
+        cluster.end(3, 0, WITHDRAWN);
+        cluster.end(3, 1, second_end);
+        assert_eq!(cluster.queued_at(4), queued);
+    }
 }

@@ -4,8 +4,8 @@ use model::job::{Conditions, Keep, Retention, Retries};
 use model::outcome::signal_name;
 use model::text::{cpus, exact_duration_ms, size};
 use model::{
-    By, Constraint, JobGraph, JobId, JobSpec, Limits, MaxFailed, NodeSelection, OnOom, PinnedImage,
-    Placement, ProcessOptions, Rule, Source, TaskSpec, Ulimit, WhenFull,
+    By, Constraint, ImageRole, JobGraph, JobId, JobSpec, Limits, MaxFailed, NodeSelection, OnOom,
+    PinnedImage, Placement, ProcessOptions, Rule, Source, TaskPosition, TaskSpec, Ulimit, WhenFull,
 };
 use proto::job::Job;
 
@@ -26,15 +26,15 @@ pub(super) fn facts(job: &Job, task: Option<&str>) -> Facts {
     tell("labels", spec.labels.iter().map(|(key, value)| format!("{key}={value}")).collect());
 
     let is_selected = |of: &&TaskSpec| spec.tasks.len() == 1 || Some(of.name.as_str()) == task;
-    let selected = spec.tasks.iter().find(is_selected);
-    if let Some(task) = selected {
+    let selected = spec.tasks.iter().zip(0..).find(|(task, _)| is_selected(task));
+    if let Some((task, _)) = selected {
         if spec.tasks.len() > 1 && !task.command.is_empty() {
             let line = model::words::shell_line(task.command.iter().map(String::as_str));
             facts.push(("command", line));
         }
         facts.extend(of_task(task));
     }
-    add_fact(&mut facts, "image", &images(&spec, selected));
+    add_fact(&mut facts, "image", &images(&spec, selected.map(|(_, position)| position)));
 
     add_fact(&mut facts, "kept", &spec.retention.map(kept).unwrap_or_default());
     facts
@@ -125,10 +125,14 @@ fn checkpoint(&model::Checkpoint { signal, criu, every_ms }: &model::Checkpoint)
     parts
 }
 
-/// The images that the run uses for the selected task, or else for all tasks.
-fn images(spec: &JobSpec, selected: Option<&TaskSpec>) -> Vec<String> {
-    let is_used =
-        |pinned: &&PinnedImage| selected.is_none_or(|task| task.container.image == pinned.name);
+/// The images that the run uses or has inherited for the selected task, or else for all tasks.
+fn images(spec: &JobSpec, selected: Option<TaskPosition>) -> Vec<String> {
+    let is_selected =
+        |pinned: &&PinnedImage| selected.is_none_or(|task| pinned.tasks.contains(task));
+    let (inherited, used): (Vec<_>, Vec<_>) = spec
+        .resolved_images()
+        .filter(is_selected)
+        .partition(|pinned| pinned.role == ImageRole::Inherited);
     let describe = |pinned: &PinnedImage| {
         if pinned.digest.is_empty() {
             return format!("{} with the id {}", pinned.name, pinned.id);
@@ -136,7 +140,9 @@ fn images(spec: &JobSpec, selected: Option<&TaskSpec>) -> Vec<String> {
         pinned.reference()
     };
 
-    let mut all: Vec<String> = spec.images.iter().filter(is_used).map(describe).collect();
+    let others = inherited.iter().filter(|old| !used.iter().any(|new| new.is_same_as(old)));
+    let mut all: Vec<String> = used.iter().map(|pinned| describe(pinned)).collect();
+    all.extend(others.map(|pinned| format!("{} for inherited results", describe(pinned))));
     if all.len() > IMAGES_MAX {
         let more = all.split_off(IMAGES_MAX).len();
         all.push(format!("and {more} more"));

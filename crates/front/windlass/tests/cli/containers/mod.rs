@@ -1,5 +1,6 @@
 //! Tasks in containers. What holds for a process is checked here for each kind of container.
 
+mod awaited_images;
 pub(crate) mod engine;
 mod image;
 mod imported;

@@ -1,6 +1,7 @@
 //! A run uses one image, although its tag moves.
 
 use super::engine::Engine;
+use super::mock_registry::Registry;
 use super::registry::registry;
 use super::*;
 use crate::jobs::set_secret;
@@ -71,4 +72,48 @@ fn a_node_that_lacks_the_image_of_a_run_pulls_it_by_its_digest() {
     assert_eq!(done(rerun(&node, &[])), "old\n");
     assert_eq!(pinned(&node), first);
     assert_eq!(done(sh(&node, &flags, "echo ${V:-old}")), "new\n");
+}
+
+#[test]
+fn a_task_gets_the_image_that_its_parent_has_built() {
+    let engine = Engine::start(&[]);
+    let node = engine.node(Home::new(), &[]);
+    engine.docker(&["import", "--change", "ENV V=old", "root.tar", "tool"]);
+    let build = format!(
+        "docker --host unix://{} import --change 'ENV V=new' {} tool",
+        engine.socket().display(),
+        engine.dir.path().join("root.tar").display()
+    );
+    let container = serde_json::json!({ "image": "tool", "pull": "never" });
+    let job = serde_json::json!({ "name": "rebuild", "tasks": [
+        { "name": "use", "container": container, "script": "test $V = old" },
+        { "name": "build", "needs": ["use"], "script": build },
+        { "name": "test", "needs": ["build"], "container": container, "script": "test $V = new" },
+    ] });
+    let file = node.home().path().join("job.yaml");
+    fs::write(&file, job.to_string()).unwrap();
+
+    done(node.windlass(&["run", "--file", file.to_str().unwrap()]));
+    let images = node.windlass(&["status", "last", "--json"]).json()["images"].take();
+    assert_eq!([&images[0]["tasks"][0], &images[1]["tasks"][0]], ["use", "test"]);
+}
+
+#[test]
+fn a_rerun_with_an_image_pulls_it_again_and_shows_that_of_the_kept_results() {
+    let engine = Engine::start(&[]);
+    let registry = Registry::start();
+    let node = engine.node(Home::new(), &[]);
+    let old = registry.publish("tool:1", "old", 0);
+    let script = "test $WINDLASS_INDEX = 1 || grep new /version";
+    assert!(!sh(&node, &format!("--array 1-2 --image {}", old.tag), script).0.status.success());
+
+    let new = registry.publish("tool:1", "new", 0);
+    done(rerun(&node, &["--failed", "--image", &new.tag]));
+    let status = done(node.windlass(&["status", "last"]));
+    let images = format!("{}, {} for inherited results", new.digest, old.digest);
+    assert!(status.contains(&images), "{status}");
+
+    // A pull would replace a local build.
+    engine.docker(&["import", "--change", "ENV V=built", "root.tar", &new.tag]);
+    assert!(!rerun(&node, &["--failed", "--image", &new.tag]).0.status.success());
 }

@@ -188,7 +188,6 @@ fn bad_moments_of_the_registry_are_waited_out(site: &Site) {
     until_why_says(&node, " 404");
     registry.set(Mode::Up);
     done(node.windlass(&["wait", "last"]));
-    assert_eq!(attempts(&node).len(), 1);
     refused(version(&node, &format!("{image}0"), ""), "there is no such image");
 
     registry.publish("tool:1", "new", 0);

@@ -16,7 +16,7 @@ fn an_element_waits_for_the_image_of_its_run_and_then_for_its_pull() {
         ..Default::default()
     }));
     world.ready(0, true);
-    let mut with_image = task(1000);
+    let mut with_image = TaskSpec { timeout_ms: 60_000, ..task(1000) };
     with_image.container.image = "tool:1".into();
     world.submit(with_image);
     world.place();
@@ -35,7 +35,9 @@ fn an_element_waits_for_the_image_of_its_run_and_then_for_its_pull() {
     }));
     assert_ne!(text(&world), undecided);
 
-    let pull = ImagePull { image: "tool@sha256:d".into(), progress: "half".into() };
+    let pull =
+        ImagePull { image: "tool@sha256:d".into(), progress: "half".into(), ..Default::default() };
     world.view.connections[&NodeId::from_bytes(&id(0)).unwrap()].pulls = vec![pull];
     assert_eq!(text(&world), "node n0 is pulling its image `tool@sha256:d`: half");
+    assert_eq!(world.why("1")[0].expected, None, "its timeout has not begun");
 }

@@ -1,7 +1,7 @@
 //! The parts of an image's name, as Docker reads them.
 
 /// The registry of a name that has none.
-pub(super) const DOCKER_HUB: &str = "docker.io";
+pub const DOCKER_HUB: &str = "docker.io";
 
 /// A name such as `registry.example:5000/team/tool:1@sha256:…`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,7 +39,7 @@ impl Reference {
     }
 
     /// The name that means the same to all engines. Without a tag, Docker would pull all of them.
-    pub(super) fn in_full(&self) -> String {
+    pub fn in_full(&self) -> String {
         match &self.digest {
             Some(digest) => format!("{}@{digest}", self.repository),
             None => format!("{}:{}", self.repository, self.tag.as_deref().unwrap_or("latest")),
