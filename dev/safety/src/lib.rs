@@ -106,6 +106,8 @@ pub struct Used {
     pub on_degraded: u64,
     /// Attempts that ended on a machine of a pool.
     pub on_machines: u64,
+    /// Attempts whose node had found another image than that of their task.
+    pub images_replaced: u64,
 }
 
 /// How often the rules of sharing applied.

@@ -113,6 +113,7 @@ fn add(a: Summary, b: Summary) -> Summary {
             avoided: a.used.avoided + b.used.avoided,
             on_degraded: a.used.on_degraded + b.used.on_degraded,
             on_machines: a.used.on_machines + b.used.on_machines,
+            images_replaced: a.used.images_replaced + b.used.images_replaced,
         },
         ticks: Ticks {
             rewinds: a.ticks.rewinds + b.ticks.rewinds,

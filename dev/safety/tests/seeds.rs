@@ -65,6 +65,7 @@ fn check_fixed(seeds: impl IntoIterator<Item = u64>) {
     assert!(count(|world| world.used.avoided) >= 5, "hardly a node is avoided");
     assert!(count(|world| world.used.on_degraded) >= 5, "hardly a busy node is degraded");
     assert!(count(|world| world.used.on_machines) >= 5, "hardly a task runs in a pool");
+    assert!(count(|world| world.used.images_replaced) >= 5, "hardly two nodes differ in an image");
 }
 
 #[test]

@@ -43,6 +43,11 @@ impl World {
         }
         at.daemons += 1;
         let life = at.daemons;
+        let mut labels =
+            Vec::from_iter(at.pool.iter().map(|&pool| (model::pool::LABEL.into(), pool.into())));
+        if self.profile.features.images && at.pool.is_none() {
+            labels.push((model::Container::ENGINE_LABEL.into(), String::new()));
+        }
         let config = worker::Config {
             node: at.id,
             name: at.name.clone(),
@@ -50,7 +55,7 @@ impl World {
             counted: Counted::NONE,
             gpus: with_one_left_out(at.gpus, life as u32),
             tasks_max: at.is_processor.then_some(at.capacity.cpu_milli / 1000),
-            labels: at.pool.iter().map(|&pool| (model::pool::LABEL.into(), pool.into())).collect(),
+            labels,
             life: life as u32,
             // Not drawn: these are only shown to users and tasks.
             children_env: vec![],
@@ -121,7 +126,7 @@ impl World {
                 self.at(at_us, Event::Node(NodeEvent::Timer { node, life, number }));
             }
             Effect::NotAdmitted(reason) => self.not_admitted(node, reason),
-            Effect::UseImage { .. } => unreachable!("no simulated task has an image"),
+            Effect::UseImage { attempt, image } => self.use_image(node, life, attempt, image.id),
             Effect::LeaveSession => {
                 let Some(session) = daemon.session.take() else { return };
                 note!(self, "node {node}: leaves session {session}");

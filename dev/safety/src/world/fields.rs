@@ -45,7 +45,7 @@ pub(super) fn job(tasks: Vec<TaskSpec>) -> JobSpec {
         // Not drawn: the API and the delivery of alerts are not modelled.
         narrowing: Rare::default(),
         alerts: Vec::new(),
-        // Not drawn: no engine is modelled. Tests of the reactors lose the messages that set these.
+        // Set by `PinImage`, for what nodes find in `features::images`.
         images: Vec::new(),
     }
 }
@@ -98,6 +98,7 @@ pub(super) fn task(name: String, command: Vec<String>) -> TaskSpec {
         counted: Counted::default(),
         poll_ms: 0,
         checkpoint: None,
+        container: Rare::default(),
         // Set by the state machine.
         has_default_timeout: false,
         // Not drawn: beside the real supervisor, they only concern the choice of a node, which
@@ -113,7 +114,6 @@ pub(super) fn task(name: String, command: Vec<String>) -> TaskSpec {
         items: None,
         sweep: Rare::default(),
         runner: Runner::Process,
-        container: Rare::default(),
         process: Rare::default(),
         warn: None,
     }

@@ -84,6 +84,8 @@ pub(super) struct FeatureSet {
     /// One node fails all its tasks.
     pub(super) broken_node: bool,
     pub(super) pools: bool,
+    /// Tasks have images, of which nodes find different versions.
+    pub(super) images: bool,
 }
 
 impl FeatureSet {
@@ -100,6 +102,7 @@ impl FeatureSet {
             health: rng.chance(500),
             broken_node: rng.chance(300),
             pools: may_add_nodes && rng.chance(600),
+            images: !profile.processors && rng.fork().chance(500),
         }
     }
 }

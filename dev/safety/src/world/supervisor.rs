@@ -9,8 +9,8 @@ use model::{Attempt, Element, Ending, Fence, NotStarted, Outcome, Resources, Run
 use model::{OnLost, SupervisorId, TaskSpec, lease_kill_ms, lease_term_ms};
 use proto::job::Crowding;
 use proto::supervisor::{
-    Condition, Ended, FromSupervisor, Hello, Lease, Start, Started, ToSupervisor, from_supervisor,
-    to_supervisor,
+    Condition, Ended, FromSupervisor, Hello, Lease, Stage, Staged, Start, Started, ToSupervisor,
+    from_supervisor, to_supervisor,
 };
 
 use super::event::{Event, NodeEvent, ProcessEvent};
@@ -41,6 +41,8 @@ struct Held {
     spec: Arc<TaskSpec>,
     fence: Fence,
     phase: Phase,
+    /// While it waits for its image: the number of its assignment, and the request to the daemon.
+    staging: Option<(u64, Stage)>,
 }
 
 #[derive(Clone, Debug)]
@@ -130,7 +132,8 @@ impl Supervisor {
         self.followed().filter_map(|(attempt, held)| held.news(*attempt)).collect()
     }
 
-    /// Queues the attempts that it has not seen yet. Returns what a processor says of those that it has.
+    /// Queues the attempts that it has not seen yet. Returns the requests for their images, and what a
+    /// processor says of those that it has.
     fn enqueue(&mut self, start: &Start) -> Vec<from_supervisor::Kind> {
         let mut news = Vec::new();
         let Some(Ok(spec)) = start.spec.clone().map(TaskSpec::try_from) else { return news };
@@ -143,9 +146,16 @@ impl Supervisor {
                 news.extend(self.held[&attempt].news(attempt));
                 continue;
             }
-            self.slots.enqueue(attempt, seq, spec.priority, spec.resources);
-            let held =
-                Held { spec: spec.clone(), fence: Fence(start.fence), phase: Phase::Waiting };
+            let container = start.spec.as_ref().and_then(|spec| spec.container.clone());
+            let staging = if spec.container.image.is_empty() {
+                self.slots.enqueue(attempt, seq, spec.priority, spec.resources);
+                None
+            } else {
+                Some((seq, Stage { attempt: Some(attempt.into()), container, ..Stage::default() }))
+            };
+            let fence = Fence(start.fence);
+            let held = Held { spec: spec.clone(), fence, phase: Phase::Waiting, staging };
+            news.extend(held.news(attempt));
             self.held.insert(attempt, held);
         }
         news
@@ -157,7 +167,10 @@ impl Held {
         match &self.phase {
             Phase::Running { started_us, pid } => Some(started(attempt, *started_us, *pid)),
             Phase::Ended(outcome) => Some(ended(attempt, outcome)),
-            Phase::Waiting | Phase::Ending(_) => None,
+            Phase::Waiting => {
+                self.staging.clone().map(|(_, stage)| from_supervisor::Kind::Stage(stage))
+            }
+            Phase::Ending(_) => None,
         }
     }
 }
@@ -240,13 +253,22 @@ impl World {
                     proto::job::ExtensionsHeld { version: self.set_extensions(node, extensions) };
                 self.send_to_daemon(node, connection, from_supervisor::Kind::ExtensionsHeld(held));
             }
-            Some(
-                to_supervisor::Kind::Staged(_)
-                | to_supervisor::Kind::Describe(_)
-                | to_supervisor::Kind::UseEngine(_),
-            )
-            | None => {}
+            Some(to_supervisor::Kind::Staged(staged)) => self.staged(node, id, &staged),
+            Some(to_supervisor::Kind::Describe(_) | to_supervisor::Kind::UseEngine(_)) | None => {}
         }
+    }
+
+    /// Lets an attempt that has its image wait for resources like any other.
+    fn staged(&mut self, node: usize, id: SupervisorId, staged: &Staged) {
+        let attempt = Attempt::from(staged.attempt.unwrap_or_default());
+        let Some(supervisor) = self.supervisor(node, id) else { return };
+        let Some(held) = supervisor.held.get_mut(&attempt) else { return };
+        let (Phase::Waiting, Some((seq, _))) = (&held.phase, held.staging.take()) else { return };
+
+        supervisor.slots.enqueue(attempt, seq, held.spec.priority, held.spec.resources);
+        let fence = held.fence;
+        self.check_image(attempt, fence, &staged.image_id);
+        self.start_what_fits(node, id);
     }
 
     pub(super) fn watch_lease(&mut self, node: usize, id: SupervisorId, lease: Lease) {

@@ -105,6 +105,7 @@ impl World {
                 }
                 worker::Event::SupervisorUp { hello, recovered: self.recover(node, id) }
             }
+            Some(from_supervisor::Kind::Stage(stage)) => return self.stage(node, life, stage),
             kind => {
                 if let Some(from_supervisor::Kind::Ended(ended)) = &kind
                     && let Some(attempt) = ended.attempt

@@ -39,6 +39,8 @@ impl World {
             self.count_use(event);
         }
 
+        self.check_pinned_images(entry);
+
         if entry.has(|kind| matches!(kind, Kind::SetPriority(_) | Kind::SetTimeout(_))) {
             for (id, run) in self.oracle.state.runs().iter() {
                 self.oracle.runs.entry(id).and_modify(|known| known.spec = run.spec.clone());

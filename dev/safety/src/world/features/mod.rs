@@ -4,6 +4,7 @@
 mod attempts;
 mod checks;
 mod health;
+mod images;
 mod pools;
 mod verbs;
 
@@ -24,6 +25,7 @@ pub(super) struct Features {
     /// What the supervisor was told about each attempt with GPUs or checkpoints.
     told: BTreeMap<(Attempt, Fence), attempts::Told>,
     health: health::Health,
+    images: images::Images,
     provider: pools::Provider,
     pub(super) used: crate::Used,
 }
@@ -79,6 +81,15 @@ impl World {
                 task.poll_ms = rng.within(100, 2_000);
                 task.total_timeout_ms = task.poll_ms * rng.within(2, 12);
                 task.retries = Rare::default();
+            }
+        }
+
+        // The machines of the pool have no engine.
+        if has.images && !has.pools {
+            let mut rng = self.rng.fork();
+            for task in &mut job.tasks {
+                let name = ["", "tool", "tool:latest", "other"][rng.below(4) as usize];
+                name.clone_into(&mut task.container.image);
             }
         }
 
