@@ -16,7 +16,6 @@ use super::api_version::ApiVersion;
 
 /// An engine that starts hundreds of containers at once takes this long for one.
 const TIMEOUT: Duration = Duration::from_secs(300);
-const JSON: &str = "application/json";
 /// The first status that is an error, and the one for a version that the engine does not speak.
 const BAD_REQUEST: u16 = 400;
 const HEAD_BYTES_MAX: u64 = 64 << 10;
@@ -71,6 +70,12 @@ pub enum Error {
 
 /// The body of a response, as it arrives.
 pub(super) type Body = BufReader<UnixStream>;
+
+/// The body of a request.
+pub(super) struct Content {
+    pub(super) media_type: &'static str,
+    pub(super) bytes: Vec<u8>,
+}
 
 /// A response whose head has arrived.
 struct Response {
@@ -129,41 +134,34 @@ impl Engine {
 
     /// Sends a request such as `GET /info`, in the version of the last call. Each of the `headers` ends with CRLF.
     pub(super) fn send(&self, request: &str, headers: &str, body: &Value) -> Result<Body, Error> {
-        self.send_bytes(&self.version().add_to(request), headers, JSON, &encode(body))
+        self.send_content(&self.version().add_to(request), headers, &encode(body))
     }
 
-    fn send_bytes(
-        &self,
-        request: &str,
-        headers: &str,
-        content_type: &str,
-        body: &[u8],
-    ) -> Result<Body, Error> {
+    fn send_content(&self, request: &str, headers: &str, body: &Content) -> Result<Body, Error> {
         let mut stream = self.connect()?;
-        let length = body.len();
+        let Content { media_type, bytes } = body;
+        let length = bytes.len();
         let head = format!(
-            "{request} HTTP/1.0\r\n{headers}Host: engine\r\nContent-Type: {content_type}\r\nContent-Length: {length}\r\n\r\n"
+            "{request} HTTP/1.0\r\n{headers}Host: engine\r\nContent-Type: {media_type}\r\nContent-Length: {length}\r\n\r\n"
         );
-        stream.write_all(&[head.as_bytes(), body].concat())?;
+        stream.write_all(&[head.as_bytes(), bytes].concat())?;
         Ok(BufReader::with_capacity(64 << 10, stream))
     }
 
     /// Sends a request, and reads the response up to its body.
     pub(super) fn open(&self, request: &str, headers: &str, body: &Value) -> Result<Body, Error> {
-        self.open_bytes(request, headers, JSON, &encode(body))
+        self.open_content(request, headers, &encode(body))
     }
 
     /// The same with a body of any type.
-    pub(super) fn open_bytes(
+    pub(super) fn open_content(
         &self,
         request: &str,
         headers: &str,
-        content_type: &str,
-        body: &[u8],
+        body: &Content,
     ) -> Result<Body, Error> {
         let exchange = |version: ApiVersion| {
-            let connection =
-                self.send_bytes(&version.add_to(request), headers, content_type, body)?;
+            let connection = self.send_content(&version.add_to(request), headers, body)?;
             self.wait_for_response(&connection, self.on_hang, self.timeout)?;
             read_head(connection)
         };
@@ -227,8 +225,9 @@ fn read_head(mut connection: Body) -> Result<Response, Error> {
     Ok(Response { status, engine_version, body: connection })
 }
 
-fn encode(body: &Value) -> Vec<u8> {
-    if body.is_null() { Vec::new() } else { body.to_string().into_bytes() }
+fn encode(body: &Value) -> Content {
+    let bytes = if body.is_null() { Vec::new() } else { body.to_string().into_bytes() };
+    Content { media_type: "application/json", bytes }
 }
 
 fn json(body: Body) -> io::Result<Value> {

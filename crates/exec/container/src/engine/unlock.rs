@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{Access, access};
 use serde_json::{Value, json};
 
-use super::client::{Engine, Error, OnHang};
+use super::client::{Content, Engine, Error, OnHang};
 
 /// Where the container has the parent of the tree.
 const TARGET: &str = "/windlass-parent";
@@ -57,8 +57,9 @@ impl Engine {
             if locked.is_empty() || locked == previous {
                 break;
             }
-            let archive = archive(parent, &locked)?;
-            let mut response = self.open_bytes(&request, "", "application/x-tar", &archive)?;
+            let archive =
+                Content { media_type: "application/x-tar", bytes: archive(parent, &locked)? };
+            let mut response = self.open_content(&request, "", &archive)?;
             io::copy(&mut response, &mut io::sink())?;
             previous = locked;
         }
