@@ -147,7 +147,8 @@ impl Pump {
                 syslog::encode(&lines(entries, syslog::LINE_BYTES_MAX), to.framing, origin, names)
             }
             Receiver::Otlp(_) => {
-                log_records::encode(&lines(entries, log_records::LINE_BYTES_MAX), origin, names)
+                let lines = lines(entries, log_records::LINE_BYTES_MAX);
+                log_records::encode(&lines, origin, names, system::now_us())
             }
             Receiver::Archive(_) if entries.is_empty() => Vec::new(),
             Receiver::Archive(_) => {

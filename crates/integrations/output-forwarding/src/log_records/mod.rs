@@ -2,7 +2,7 @@
 //!
 //! Records are given up only if the receiver objects to their content, and then takes the marks that replace them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use otlp::logs::{Body, LogRecord};
 use otlp::{LogCollector, Resource, Sent, number, text};
@@ -16,18 +16,44 @@ pub(crate) const LINE_BYTES_MAX: usize = 16 << 10;
 /// With its last record, a request stays below the 1 MiB that proxies often allow.
 const REQUEST_BYTES: usize = 900 << 10;
 const SEVERITY_WARN: i32 = 13;
+/// By default, Loki refuses a record that is more than this behind the newest one of its stream.
+const WINDOW_US: u64 = 3_600_000_000;
+/// An older record is late. The rest of the window allows for a clock that is set back.
+const FRESH_US_MAX: u64 = WINDOW_US / 2;
+/// The streams for late records are used again after a week. By default, Loki refuses what is older anyway.
+const LATE_STREAMS: u64 = 7 * 24;
 
 /// A collector.
 #[derive(Clone)]
 pub(crate) struct Otlp(pub(crate) LogCollector);
 
-pub(crate) fn encode(lines: &[Entry], origin: &Origin, names: &Names) -> Vec<Parcel> {
-    encode_for(&resource(origin), lines, names)
+/// Late lines get a stream for each hour, so that no order of lines puts one too far behind another.
+///
+/// A backlog is in order only within each attempt, and sorting it would mean reading the files of all attempts at once.
+/// A stream for each attempt would exceed Loki's limit on streams.
+pub(crate) fn encode(lines: &[Entry], origin: &Origin, names: &Names, now_us: u64) -> Vec<Parcel> {
+    let mut late_by_hour = BTreeMap::<u64, Vec<&Entry>>::new();
+    let mut fresh = Vec::new();
+    for line in lines {
+        if now_us.saturating_sub(line.chunk.time_us) > FRESH_US_MAX {
+            late_by_hour.entry(line.chunk.time_us / WINDOW_US).or_default().push(line);
+        } else {
+            fresh.push(line);
+        }
+    }
+
+    let mut parcels = Vec::new();
+    for (hour, late) in late_by_hour {
+        let stream = format!("windlass-late-{}", hour % LATE_STREAMS);
+        parcels.extend(encode_for(&resource_of_stream(origin, &stream), late, names));
+    }
+    parcels.extend(encode_for(&resource(origin), fresh, names));
+    parcels
 }
 
-fn encode_for(resource: &Resource, lines: &[Entry], names: &Names) -> Vec<Parcel> {
+fn encode_for(resource: &Resource, lines: Vec<&Entry>, names: &Names) -> Vec<Parcel> {
     let mut parcels = Vec::new();
-    let mut lines = lines.iter().peekable();
+    let mut lines = lines.into_iter().peekable();
     while lines.peek().is_some() {
         let mut records = Vec::new();
         let mut bytes = 0;
@@ -58,14 +84,13 @@ fn resource(origin: &Origin) -> Resource {
     Resource { attributes }
 }
 
-/// The resource of the marks for refused records, which Loki keeps in another stream than the output.
+/// A resource that Loki keeps in another stream than fresh output.
 ///
-/// These marks have the current time, and Loki refuses what is an hour behind the newest record of its stream. So in
-/// the stream of the output, one mark would cost the rest of a backlog. By default, Loki tells streams apart by a few
-/// attributes of the resource. `service.namespace` is one of them, and a query by `service.name` still finds the marks.
-fn resource_of_marks(origin: &Origin) -> Resource {
+/// By default, Loki tells streams apart by a few attributes of the resource. `service.namespace` is one of them, and a
+/// query by `service.name` still finds all streams.
+fn resource_of_stream(origin: &Origin, stream: &str) -> Resource {
     let mut resource = resource(origin);
-    resource.attributes.push(text("service.namespace", "windlass-marks"));
+    resource.attributes.push(text("service.namespace", stream));
     resource
 }
 
@@ -125,7 +150,9 @@ impl Otlp {
         };
 
         let marks = Vec::from_iter(parcel.firsts.iter().map(mark));
-        for request in encode_for(&resource_of_marks(origin), &marks, names) {
+        // With their current time, they would put the output that still waits too far behind in its stream.
+        let resource = resource_of_stream(origin, "windlass-marks");
+        for request in encode_for(&resource, marks.iter().collect(), names) {
             let is_taken = self.0.send(request.body).await == Sent::Taken;
             if !is_taken && !is_partly_taken {
                 return Err(Failure::new(why));

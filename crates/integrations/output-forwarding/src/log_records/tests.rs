@@ -39,7 +39,7 @@ async fn send(answers: &[(&str, &[u8])]) -> (Result<Option<String>, Failure>, Ve
     let url = format!("http://{}/v1/logs", listener.local_addr().unwrap());
     let otlp = Otlp(otlp::LogCollector::new(url, headers, Authorities::default()));
     let (origin, names) = (origin(), Names::default());
-    let parcels = encode(&[entry(Stream::Stdout, 0, b"line")], &origin, &names);
+    let parcels = encode(&[entry(Stream::Stdout, 0, b"line")], &origin, &names, 0);
     let collect = async {
         let (mut received, begun_us) = (Vec::new(), system::now_us());
         for (status, body) in answers {
@@ -82,7 +82,7 @@ async fn a_mark_with_the_current_time_is_not_in_the_stream_of_the_backlog() {
     let url = format!("http://{}/v1/logs", listener.local_addr().unwrap());
     let otlp = Otlp(otlp::LogCollector::new(url, HeaderMap::new(), Authorities::default()));
     let (origin, names) = (origin(), Names::default());
-    let parcels = encode(&[entry(Stream::Stdout, 0, b"old")], &origin, &names);
+    let parcels = encode(&[entry(Stream::Stdout, 0, b"old")], &origin, &names, 0);
 
     let stream_of = async |status| {
         let labels = ["service.name", "service.namespace", "service.instance.id"];
@@ -99,6 +99,36 @@ async fn a_mark_with_the_current_time_is_not_in_the_stream_of_the_backlog() {
     assert!(of_mark.starts_with(&of_output), "a query for the output also finds the mark");
 }
 
+#[test]
+fn no_line_of_a_backlog_is_an_hour_behind_an_earlier_one_of_its_stream() {
+    let now_us = entry(Stream::Stdout, 0, b"").chunk.time_us;
+    let aged = |minutes: u64| {
+        let mut line = entry(Stream::Stdout, 0, b"line");
+        line.chunk.time_us = now_us - minutes * 60_000_000;
+        line
+    };
+    // The newest lines come first, and the others in several portions.
+    let lines = Vec::from_iter((0..24 * 60).step_by(7).map(aged));
+    let parcels =
+        lines.chunks(20).flat_map(|portion| encode(portion, &origin(), &Names::default(), now_us));
+
+    let mut newest_by_stream = BTreeMap::new();
+    let mut taken = 0;
+    for parcel in parcels {
+        let request = ExportLogsServiceRequest::decode(&parcel.body[..]).unwrap();
+        let logs = &request.resource_logs[0];
+        let mut attributes = logs.resource.iter().flat_map(|resource| &resource.attributes);
+        let stream = attributes.find(|attribute| attribute.key == "service.namespace");
+        let newest = newest_by_stream.entry(stream.map(|one| one.encode_to_vec())).or_insert(0);
+        for record in &logs.scope_logs[0].log_records {
+            *newest = record.time_unix_nano.max(*newest);
+            taken += usize::from(*newest - record.time_unix_nano <= 3_600_000_000_000);
+        }
+    }
+    assert_eq!(taken, lines.len());
+    assert!(newest_by_stream.len() <= 26 && newest_by_stream[&None] == now_us * 1000);
+}
+
 #[tokio::test]
 async fn a_partial_success_is_marked_and_never_repeated() {
     let part = |rejected_log_records| {
@@ -113,6 +143,6 @@ async fn a_partial_success_is_marked_and_never_repeated() {
 #[test]
 fn requests_stay_below_a_mebibyte() {
     let lines = vec![entry(Stream::Stdout, 0, &[0xff; LINE_BYTES_MAX]); 200];
-    let parcels = encode(&lines, &origin(), &Names::default());
+    let parcels = encode(&lines, &origin(), &Names::default(), 0);
     assert!(parcels.len() == 4 && parcels.iter().all(|parcel| parcel.body.len() < 1 << 20));
 }
