@@ -66,6 +66,8 @@ named_enum! {
         SecretsUnreadable = "secrets_unreadable",
         /// Registered jobs are pinned to a node that is not in the cluster.
         JobsOrphaned = "jobs_orphaned",
+        /// The latest deliveries to a webhook have started no run.
+        WebhookRefusing = "webhook_refusing",
         /// The runs of a schedule cannot start, or keep failing.
         ScheduleFailing = "schedule_failing",
         /// A schedule starts no runs, although nobody has paused it.

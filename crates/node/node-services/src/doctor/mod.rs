@@ -16,6 +16,7 @@ mod restores;
 mod schedules;
 mod tokens;
 mod vitals;
+mod webhooks;
 mod workers;
 
 #[cfg(test)]
@@ -140,6 +141,7 @@ fn examine(evidence: &Evidence) -> Findings {
         failing::check(evidence, &mut found);
         schedules::check(evidence, &mut found);
         receivers::check(evidence, &mut found);
+        webhooks::check(evidence, &mut found);
         tokens::check(evidence, &mut found);
     }
     found

@@ -193,16 +193,18 @@ fn status(view: &View, found: &FoundJob, events_max: usize) -> Option<TriggerSta
             .take(events_max)
             .map(|event| (**event).clone())
             .collect(),
-        missed_deliveries: missed_deliveries(triggers.events.iter().map(|event| &**event)),
+        missed_deliveries: missed_deliveries(triggers).count() as u32,
     })
 }
 
-/// Counts the deliveries that should have started a run, since one last has. The events are oldest first.
-fn missed_deliveries<'a>(events: impl DoubleEndedIterator<Item = &'a TriggerEvent>) -> u32 {
-    let deliveries = events.rev().filter(|event| event.sender != "watch");
+/// The deliveries that should have started a run since one last has, the latest first.
+pub(crate) fn missed_deliveries(
+    triggers: &state_machine::triggers::Triggers,
+) -> impl Iterator<Item = &TriggerEvent> {
+    let events = triggers.events.iter().rev().map(|event| &**event);
+    let deliveries = events.filter(|event| event.sender != "watch");
     let since_run = deliveries.take_while(|event| event.outcome != "ran");
-    since_run.filter(|event| matches!(event.outcome.as_str(), "refused" | "unavailable")).count()
-        as u32
+    since_run.filter(|event| matches!(event.outcome.as_str(), "refused" | "unavailable"))
 }
 
 /// Returns the first fault that the job has with these parameters.

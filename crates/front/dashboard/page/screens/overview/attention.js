@@ -20,7 +20,8 @@ const entry = (state, kind, title, detail, action) => html`<li>
 const said = (text) => text && html`<${Message} text=${text} />`;
 
 function ofFinding({ kind: found, node, schedule, summary, detail, repair, command }) {
-  let [kind, page] = found === "jobs_orphaned" ? ["job", ["jobs"]] : ["cluster", ["cluster"]];
+  const isOfJob = found === "jobs_orphaned" || found === "webhook_refusing";
+  let [kind, page] = isOfJob ? ["job", ["jobs"]] : ["cluster", ["cluster"]];
   // Nodes that share a name are called NAME@ID.
   if (node) [kind, page] = ["node", ["nodes", node.split("@").at(-1)]];
   if (schedule) [kind, page] = ["schedule", ["schedules", schedule]];

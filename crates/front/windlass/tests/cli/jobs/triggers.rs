@@ -112,21 +112,29 @@ fn gitlab_gets_no_error_for_a_delivery_that_starts_nothing_and_the_status_counts
     let missed =
         || line(&node, "trigger ls --json").json()["triggers"][0]["missed_deliveries"].take();
 
+    let is_named = || line(&node, "doctor --json").stdout().contains("webhook_refusing");
+
     done(line(&node, "trigger pause deploy"));
     starts_nothing("1", &push("a"), "unavailable", "paused");
     starts_nothing("2", &json!({ "ref": "refs/heads/main" }), "refused", "commit");
     starts_nothing("3", &json!({ "ref": "refs/heads/other" }), "ignored", "condition");
     send("4", "guessed", &push("a")).with(401);
+    assert!(!is_named(), "a pause is intended");
     for command in ["trigger resume deploy", "trigger ls", "trigger history deploy"] {
         let shown = done(line(&node, command));
         assert!(shown.contains("2 deliveries have started no run"), "{shown}");
     }
+    let found = line(&node, "doctor").stdout().split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(found.contains("deploy has refused its latest 2 deliveries: params.commit"), "{found}");
 
     done(line(&node, "quota set --default --runs 1"));
     assert_eq!(send("1", "open sesame", &push("a")).with(201)["run"], 1, "it is sent again");
-    assert_eq!(missed(), 0);
+    assert_eq!((missed(), is_named()), (json!(0), false));
     starts_nothing("5", &push("b"), "unavailable", "quota");
     assert_eq!(missed(), 1);
+    assert!(is_named());
+    apply(&node, DEPLOY);
+    assert!(!is_named(), "a new version may be the repair");
 }
 
 #[test]
