@@ -4,7 +4,7 @@ use model::Usage;
 use model::text::{duration_ms, size};
 use proto::api::{AttemptStatus, ElementStatus};
 use proto::job::outcome::Ending;
-use proto::job::{Artifacts, Outcome};
+use proto::job::{Artifacts, Outcome, StopCause, Task};
 
 use super::attempt::{attempt_took, because};
 use super::checkpoints;
@@ -20,8 +20,8 @@ const RESULT_CHARS_MAX: usize = 1_000;
 /// Names and values, in the order they are shown.
 pub(super) type Facts = Vec<(&'static str, String)>;
 
-/// The element and its latest attempts, one paragraph each.
-pub(super) fn paragraphs(element: &ElementStatus, now_ms: u64) -> Vec<Facts> {
+/// The element and its latest attempts, one paragraph each. `task` is its task, if that is known.
+pub(super) fn paragraphs(element: &ElementStatus, task: Option<&Task>, now_ms: u64) -> Vec<Facts> {
     let mut first = vec![("element", element.id.clone()), ("uuid", element.uuid.clone())];
     let item = element.item.as_deref().map(model::results::describe_item);
     first.extend(item.map(|item| ("item", truncate(&item, RESULT_CHARS_MAX))));
@@ -37,7 +37,7 @@ pub(super) fn paragraphs(element: &ElementStatus, now_ms: u64) -> Vec<Facts> {
     if skipped > 0 {
         first.push(("earlier", format!("{skipped} attempts, see `--json`")));
     }
-    let attempts = element.attempts[skipped..].iter().map(|one| attempt(one, now_ms));
+    let attempts = element.attempts[skipped..].iter().map(|one| attempt(one, task, now_ms));
     std::iter::once(first).chain(attempts).collect()
 }
 
@@ -46,7 +46,7 @@ pub(super) fn written(element: &ElementStatus) -> Option<&str> {
     element.attempts.last()?.outcome.as_ref()?.results.as_ref()?.result.as_deref()
 }
 
-fn attempt(attempt: &AttemptStatus, now_ms: u64) -> Facts {
+fn attempt(attempt: &AttemptStatus, task: Option<&Task>, now_ms: u64) -> Facts {
     let at = |us: u64| time::human_utc_ms(us / 1000);
     let mut facts = vec![
         ("attempt", format!("{} on {}, {}", attempt.number, attempt.node, attempt.state)),
@@ -78,6 +78,7 @@ fn attempt(attempt: &AttemptStatus, now_ms: u64) -> Facts {
     }
     if is_measured(attempt, outcome) {
         facts.extend(usage_facts(outcome));
+        facts.push(("output", output(outcome, task)));
         facts.extend(file_facts(attempt, outcome));
     }
     facts
@@ -97,7 +98,6 @@ fn usage_facts(outcome: &Outcome) -> Facts {
             facts.push(("limits", format!("{unenforced} not enforced by its node")));
         }
     }
-    facts.push(("output", output(outcome)));
     facts
 }
 
@@ -147,16 +147,29 @@ fn because_of(actor: &str, reason: &str) -> String {
     because(Some(&proto::job::Because { actor: actor.to_owned(), reason: reason.to_owned() }))
 }
 
-fn output(outcome: &Outcome) -> String {
+fn output(outcome: &Outcome, task: Option<&Task>) -> String {
     let mut text = size(outcome.output_bytes);
     if outcome.output_dropped_bytes > 0 {
         text += &format!(", {} of it dropped", size(outcome.output_dropped_bytes));
     }
     if outcome.output_truncated {
-        text +=
-            ", perhaps incomplete: a process that it left running was ended or kept the pipes open";
+        text += ", perhaps incomplete";
+        text += task.map_or("", cause_of_gap);
+        // Only an attempt that is stopped ends without waiting for its output to be stored.
+        if task.is_some() && outcome.stopped() != StopCause::default() {
+            text += ", or its node's disk hung";
+        }
     }
     text
+}
+
+/// The processes of an image end with their container, and write through its engine instead of pipes.
+fn cause_of_gap(task: &Task) -> &'static str {
+    if task.container.as_ref().is_some_and(|container| !container.image.is_empty()) {
+        ": its container engine was down for a time"
+    } else {
+        ": a process that it left running was ended or kept the pipes open"
+    }
 }
 
 #[cfg(test)]
@@ -168,7 +181,10 @@ mod tests {
     fn shown(element: &ElementStatus) -> String {
         let lines = |facts: Facts| facts.iter().map(|(n, v)| format!("{n}: {v}\n")).collect();
         let paragraphs: Vec<String> =
-            paragraphs(element, 1_795_193_410_000).into_iter().map(lines).collect();
+            paragraphs(element, Some(&Task::default()), 1_795_193_410_000)
+                .into_iter()
+                .map(lines)
+                .collect();
         paragraphs.join("\n")
     }
 
@@ -246,7 +262,8 @@ mod tests {
     #[test]
     fn unmeasured_usage_is_omitted() {
         let check = |attempt: AttemptStatus, expected: &[&str]| {
-            let names: Vec<_> = super::attempt(&attempt, 0).iter().map(|(name, _)| *name).collect();
+            let names: Vec<_> =
+                super::attempt(&attempt, None, 0).iter().map(|(name, _)| *name).collect();
             assert_eq!(names, expected);
         };
         let never_started = AttemptStatus {

@@ -115,12 +115,22 @@ fn text(answer: &GetRunResponse, expected: element::Facts, now_ms: u64) -> Strin
     paragraphs.extend(tasks::table(answer));
     match answer.elements.as_slice() {
         [one] if answer.elements_total == 1 => {
-            paragraphs.extend(element::paragraphs(one, now_ms).into_iter().map(lines));
+            let task = task_of(answer, one);
+            paragraphs.extend(element::paragraphs(one, task, now_ms).into_iter().map(lines));
         }
         elements => paragraphs.push(table(elements, now_ms)),
     }
     paragraphs.extend(tasks::children(answer));
     paragraphs.join("\n")
+}
+
+/// The settings of an element's task, if the caller may see them.
+fn task_of<'a>(answer: &'a GetRunResponse, element: &ElementStatus) -> Option<&'a Task> {
+    if answer.run.as_ref()?.details_hidden {
+        return None;
+    }
+    let tasks = &answer.job.as_ref()?.tasks;
+    tasks.iter().find(|task| tasks.len() == 1 || task.name == element.task)
 }
 
 fn lines(facts: element::Facts) -> String {
