@@ -80,6 +80,10 @@ impl Remains {
     pub fn results(&self) -> Option<(PathBuf, u32)> {
         let (uid, scratch) = self.dir.scratch()?;
         let results = scratch.join("results");
+        if let Some((engine, _)) = &self.container {
+            // A result that stays unreadable fails its attempt, with that reason.
+            let _ = engine.reclaim_tree(&results);
+        }
         if scratch.join(state::DUMPED).exists() {
             for kind in ["result", "items"] {
                 let file = |name: &str| results.join(format!("{name}.{kind}"));

@@ -17,6 +17,7 @@ mod parts;
 mod progress;
 mod pull;
 mod pull_failure;
+mod reclaim;
 mod request;
 mod rights;
 mod session;

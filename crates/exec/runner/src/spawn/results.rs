@@ -80,6 +80,9 @@ impl ResultFiles {
         let _ = fs::remove_file(path).or_else(|_| fs::remove_dir(path));
 
         let fault = |problem: &str| format!("`${variable}` {problem}");
+        if opened.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::PermissionDenied) {
+            return Err(fault("cannot be read by the node's user"));
+        }
         let is_users_file = |file: &File| {
             let found = file.metadata();
             found.is_ok_and(|found| {

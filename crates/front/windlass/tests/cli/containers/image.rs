@@ -202,6 +202,7 @@ fn a_node_without_root_removes_what_root_has_written() {
     }
     std::os::unix::fs::chown(engine.socket(), Some(crate::node::NOBODY), None).unwrap();
     let node = Home::new().up_as_nobody(&["--container-engine", engine.socket().to_str().unwrap()]);
+    private_files_of_other_users_are_kept(&node, TOOL);
     files_of_other_users_are_removed(&node, TOOL);
     engine.until_empty();
 }

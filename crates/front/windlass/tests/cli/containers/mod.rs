@@ -204,11 +204,21 @@ fn an_exit_without_the_engine_counts(node: &Node, kind: &str, mut set_up: impl F
 }
 
 /// The node must not be root.
+fn private_files_of_other_users_are_kept(node: &Node, kind: &str) {
+    let script = "umask 077; mkdir -p kept/a; echo one > kept/a/file; echo two > kept/file; \
+        echo 5 > $WINDLASS_RESULT; busybox chown -R 700 kept $WINDLASS_RESULT";
+    done(sh(node, &format!("{kind} --get kept --container-user 0"), script));
+    assert_eq!(element(node)["result"], "5");
+    assert_eq!([read(node, "kept/a/file"), read(node, "kept/file")], ["one\n", "two\n"]);
+    let mode = fs::metadata(node.home().path().join("kept/file")).unwrap().permissions().mode();
+    assert_eq!(mode & 0o777, 0o600);
+}
+
+/// The node must not be root.
 fn files_of_other_users_are_removed(node: &Node, kind: &str) {
     write(node, "word", "hello\n");
-    let script = "for top in /work /run/windlass; do mkdir -p $top/a/b/c; touch $top/a/b/c/d; \
+    let script = "for top in /work /run/windlass; do mkdir -p $top/a/b/c $top/open; touch $top/a/b/c/d $top/open/e; \
         busybox chown -R 700 $top/a; busybox chmod -R 700 $top/a; done; busybox chown 700 /work && echo written";
-    // The run itself fails, because the node cannot read what has changed.
     let ran = sh(node, &format!("{kind} --upload word --container-user 0"), script);
     assert_eq!(ran.stdout(), "written\n", "{ran}");
 

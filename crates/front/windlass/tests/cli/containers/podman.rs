@@ -203,5 +203,6 @@ fn a_node_without_root_has_podman_remove_what_root_has_written() {
     fs::set_permissions(podman.dir.path(), fs::Permissions::from_mode(0o711)).unwrap();
     std::os::unix::fs::chown(podman.socket(), Some(NOBODY), None).unwrap();
     let node = Home::new().up_as_nobody(&["--container-engine", &podman.socket()]);
+    private_files_of_other_users_are_kept(&node, KIND);
     files_of_other_users_are_removed(&node, KIND);
 }

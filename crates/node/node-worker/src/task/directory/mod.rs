@@ -37,7 +37,7 @@ pub(super) struct Directories {
     spares: Spares,
     own: PathBuf,
     of_others: PathBuf,
-    /// It removes what other users have written in containers.
+    /// It helps to read and remove what other users have written in containers.
     engine: Option<Engine>,
     /// The attempts whose directory could not be removed.
     left_behind: Mutex<BTreeSet<Attempt>>,
@@ -273,8 +273,7 @@ impl Directories {
             );
         }
 
-        let files::Artifacts { scan, missing, excess } =
-            Scan::artifacts(&dir, &all, &stamps, owner)?;
+        let files::Artifacts { scan, missing, excess } = self.scan(&dir, &all, &stamps, owner)?;
         Ok(Collected {
             artifacts: Some(self.store(attempt, &scan)?),
             missing: missing.map(str::to_owned).filter(|path| artifacts.contains(path)),
@@ -290,11 +289,32 @@ impl Directories {
             return Err(Error::Missing);
         }
         let all = [".".to_owned()];
-        let scan = Scan::artifacts(&checkpoint_dir(&dir), &all, &Stamps::default(), owner)?.scan;
+        let scan = self.scan(&checkpoint_dir(&dir), &all, &Stamps::default(), owner)?.scan;
         match scan.left_out.to_string() {
             left_out if left_out.is_empty() => self.store(attempt, &scan),
             left_out => Err(Error::Invalid(left_out)),
         }
+    }
+
+    /// Finds artifacts. If some cannot be read, they may be private files of another user in a container.
+    fn scan<'a>(
+        &self,
+        dir: &Path,
+        paths: &'a [String],
+        stamps: &Stamps,
+        owner: Option<u32>,
+    ) -> Result<files::Artifacts<'a>, Error> {
+        let found = Scan::artifacts(dir, paths, stamps, owner);
+        let is_whole = found.as_ref().is_ok_and(|found| found.scan.left_out.to_string().is_empty());
+        let Some(engine) = &self.engine else { return found };
+        if is_whole || rustix::process::geteuid().is_root() {
+            return found;
+        }
+
+        if let Err(error) = engine.reclaim_tree(dir) {
+            tracing::warn!(%error, dir = %dir.display(), "the files of other users could not be made readable");
+        }
+        Scan::artifacts(dir, paths, stamps, owner)
     }
 
     /// Whether CRIU dumps the attempt.
