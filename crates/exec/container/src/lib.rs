@@ -29,7 +29,7 @@ pub use launch::{ENTER, SHIM, shim_environment, shim_variable};
 use model::{Ending, NotStarted, Outcome};
 pub use remains::Remains;
 pub use rootfs::{limit_itself, remove_unused_rootfs, set_ids};
-pub use signals::{Signals, send_literal_sigterm, unblock as unblock_signals};
+pub use signals::{Signals, send_named_signal, unblock as unblock_signals};
 pub use state::StateDir;
 
 /// The process name of a shim, of the init that it forks, and of a process that enters a container.

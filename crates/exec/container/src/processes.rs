@@ -3,6 +3,7 @@
 //! Docker and Podman name the cgroup of a container after its id, with every driver and both versions of cgroups.
 //! A rootless engine may make no cgroup. Then process 1 of the container stands for all, since the others end with it.
 
+use std::collections::BTreeMap;
 use std::fs;
 
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
@@ -38,10 +39,40 @@ impl Processes {
     }
 
     pub(crate) fn all(&self) -> Vec<Pid> {
-        let names = fs::read_dir("/proc").into_iter().flatten().flatten();
-        let pids =
-            names.filter_map(|entry| Pid::from_raw(entry.file_name().to_str()?.parse().ok()?));
-        pids.filter(|pid| self.has(*pid)).collect()
+        of_machine().filter(|pid| self.has(*pid)).collect()
+    }
+
+    /// Its process 1, if that was noted and has not ended.
+    pub(crate) fn init(&self) -> Option<Pid> {
+        let pid = Pid::from_raw(self.init.as_ref()?.split(' ').next()?.parse().ok()?)?;
+        Some(pid).filter(|pid| identity(*pid) == self.init && is_alive(*pid))
+    }
+
+    /// Whether the container was seen running, and has ended since.
+    pub(crate) fn have_ended(&self) -> bool {
+        self.init.is_some() && self.init().is_none()
+    }
+
+    pub(crate) fn is_init_suspended(&self) -> bool {
+        self.init().and_then(Stat::of).is_some_and(|stat| stat.is_suspended)
+    }
+
+    /// The descendants of its process 1, each after its parent and the command first; `None` if process 1 is not known.
+    pub(crate) fn below_init(&self) -> Option<Vec<Pid>> {
+        let mut found = vec![self.init()?];
+        let mut all = Vec::from_iter(of_machine().filter_map(|pid| Some((pid, Stat::of(pid)?))));
+        all.sort_by_key(|(_, stat)| stat.started_ticks);
+        let mut children = BTreeMap::<i32, Vec<Pid>>::new();
+        for (pid, stat) in all.iter().filter(|(_, stat)| stat.is_alive) {
+            children.entry(stat.parent).or_default().push(*pid);
+        }
+
+        let mut next = 0;
+        while let Some(parent) = found.get(next) {
+            found.extend(children.remove(&parent.as_raw_pid()).unwrap_or_default());
+            next += 1;
+        }
+        Some(found.split_off(1))
     }
 
     /// Whether all of them can be found, because the container has a cgroup.
@@ -72,20 +103,63 @@ impl Processes {
     /// this user may do that.
     pub(crate) fn signal_handlers(&self, signal: u32) -> Option<bool> {
         let pids = crate::handlers::handlers(self.all().iter().map(|pid| pid.as_raw_pid()), signal);
-        // SAFETY: a simple system call. Unlike rustix, it takes real-time signals.
-        let send = |pid: &i32| unsafe { libc::kill(*pid, signal.cast_signed()) } == 0;
-        (!pids.is_empty()).then(|| pids.iter().filter(|pid| send(pid)).count() > 0)
+        let handlers = pids.iter().filter_map(|pid| Pid::from_raw(*pid));
+        let sent = handlers.filter(|pid| send(*pid, signal.cast_signed())).count();
+        (!pids.is_empty()).then_some(sent > 0)
     }
 
     fn has(&self, pid: Pid) -> bool {
-        // The first thread of a process may be a zombie while others run.
-        let is_dead =
-            |status: String| status.contains("\nState:\tZ") && status.contains("\nThreads:\t1\n");
         let is_init = || self.init.is_some() && identity(pid) == self.init;
         (read(pid, "cgroup").is_some_and(|cgroups| names_container(&cgroups, &self.id))
             || is_init())
-            && !read(pid, "status").is_none_or(is_dead)
+            && is_alive(pid)
     }
+}
+
+/// What `/proc/PID/stat` says of a process.
+struct Stat {
+    parent: i32,
+    started_ticks: u64,
+    is_alive: bool,
+    is_suspended: bool,
+    /// The CPU time of the process and its reaped children.
+    cpu_ticks: u64,
+}
+
+impl Stat {
+    fn of(pid: Pid) -> Option<Stat> {
+        let text = read(pid, "stat")?;
+        let fields = Vec::from_iter(text.rsplit_once(") ")?.1.split(' '));
+        let (state, threads) = (*fields.first()?, *fields.get(17)?);
+        Some(Stat {
+            parent: fields[1].parse().ok()?,
+            started_ticks: fields.get(19)?.parse().ok()?,
+            // The first thread of a process may be a zombie while others run.
+            is_alive: state != "Z" || threads != "1",
+            is_suspended: state == "T",
+            cpu_ticks: fields[11..15].iter().filter_map(|ticks| ticks.parse::<u64>().ok()).sum(),
+        })
+    }
+}
+
+pub(crate) fn is_alive(pid: Pid) -> bool {
+    Stat::of(pid).is_some_and(|stat| stat.is_alive)
+}
+
+/// A number that changes when these processes use the CPU.
+pub(crate) fn cpu_ticks(pids: &[Pid]) -> u64 {
+    pids.iter().filter_map(|pid| Stat::of(*pid)).map(|stat| stat.cpu_ticks).sum()
+}
+
+/// Returns whether the signal was sent.
+pub(crate) fn send(pid: Pid, signal: i32) -> bool {
+    // SAFETY: a simple system call. Unlike rustix, it takes real-time signals.
+    unsafe { libc::kill(pid.as_raw_pid(), signal) == 0 }
+}
+
+fn of_machine() -> impl Iterator<Item = Pid> {
+    let names = fs::read_dir("/proc").into_iter().flatten().flatten();
+    names.filter_map(|entry| Pid::from_raw(entry.file_name().to_str()?.parse().ok()?))
 }
 
 fn read(pid: Pid, file: &str) -> Option<String> {
@@ -95,9 +169,7 @@ fn read(pid: Pid, file: &str) -> Option<String> {
 
 /// The pid with the time of the start, which no later process has.
 fn identity(pid: Pid) -> Option<String> {
-    let stat = read(pid, "stat")?;
-    let started = stat.rsplit_once(") ")?.1.split(' ').nth(19)?;
-    Some(format!("{} {started}", pid.as_raw_pid()))
+    Some(format!("{} {}", pid.as_raw_pid(), Stat::of(pid)?.started_ticks))
 }
 
 fn names_container(cgroups: &str, id: &str) -> bool {

@@ -42,6 +42,11 @@ impl Remains {
         Remains { container, end: dir.end(), dir }
     }
 
+    /// Whether the container of an engine has run and ended. Its shim may still wait for the exit code.
+    pub fn has_ended(&self) -> bool {
+        self.container.as_ref().is_some_and(|(_, id)| Processes::of(&self.dir, id).have_ended())
+    }
+
     /// Kills the processes of the container without asking its engine; returns whether it had none.
     pub fn kill(&self) -> bool {
         let has_exited = |end: &Outcome| matches!(end.ending, Ending::Exited { .. });

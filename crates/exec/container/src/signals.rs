@@ -8,14 +8,17 @@ use std::time::Duration;
 use model::Ending;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
+/// The signal whose value is another one. So a shim can also pass on SIGKILL and SIGSTOP.
+const CARRIER: i32 = 64;
+
 /// The signals that have reached this process, which blocks all of them.
 pub struct Signals(OwnedFd);
 
 /// A signal for the task.
 pub(crate) struct Received {
     pub(crate) signal: i32,
-    /// Whether it asks the task to stop, and is no SIGTERM that a user has named.
-    pub(crate) is_stop: bool,
+    /// Whether a user has named it, so that it means nothing to the shim.
+    pub(crate) is_named: bool,
 }
 
 impl Signals {
@@ -42,11 +45,13 @@ impl Signals {
             let mut info = [0; size_of::<libc::signalfd_siginfo>()];
             rustix::io::read(&self.0, &mut info).ok()?;
             let (fields, _) = info.as_chunks();
-            let [signal, _errno, code] = [0, 1, 2].map(|at| i32::from_ne_bytes(fields[at]));
+            let [signal, code, value] = [0, 2, 11].map(|at| i32::from_ne_bytes(fields[at]));
+            if signal == CARRIER && code == libc::SI_QUEUE {
+                return Some(Received { signal: value, is_named: true });
+            }
             // The supervisor sends SIGCONT after SIGTERM.
             if ![libc::SIGCHLD, libc::SIGCONT, libc::SIGPIPE].contains(&signal) {
-                let is_stop = signal == libc::SIGTERM && code != libc::SI_QUEUE;
-                return Some(Received { signal, is_stop });
+                return Some(Received { signal, is_named: false });
             }
         }
     }
@@ -82,12 +87,21 @@ fn set_mask(fill: unsafe extern "C" fn(*mut libc::sigset_t) -> i32) -> libc::sig
     }
 }
 
-/// Sends SIGTERM to a shim so that it is passed on as it is, and not as the stop signal of the image.
-pub fn send_literal_sigterm(shim: i32) {
-    // SAFETY: a simple system call, whose value nobody reads.
+/// Has the shim for an image pass a signal on as it is, to all processes.
+pub fn send_named_signal(shim: i32, signal: i32) {
+    let sival_ptr = std::ptr::without_provenance_mut(signal.unsigned_abs() as usize);
+    // SAFETY: a simple system call, whose value is only read as a number.
+    unsafe { libc::sigqueue(shim, CARRIER, libc::sigval { sival_ptr }) };
+}
+
+/// Keeps named signals until [`Signals::block`]. They would end this process, which a stop may still do.
+pub(crate) fn defer_named() {
+    // SAFETY: all zeros is a valid set, and the calls use only that.
     unsafe {
-        libc::sigqueue(shim, libc::SIGTERM, libc::sigval { sival_ptr: std::ptr::null_mut() })
-    };
+        let mut only = std::mem::zeroed();
+        libc::sigaddset(&mut only, CARRIER);
+        libc::pthread_sigmask(libc::SIG_BLOCK, &only, std::ptr::null_mut());
+    }
 }
 
 /// Lets all signals through again, for a program that is about to be executed.

@@ -25,7 +25,7 @@ pub(crate) const ENGINE: &str = "engine";
 pub(crate) const ID: &str = "id";
 /// The note with the pid of the first process in namespaces of our own, once they are complete.
 pub(crate) const FIRST: &str = "first";
-/// The note with the pid and the start time of process 1 in a container that may have no cgroup.
+/// The note with the pid and the start time of process 1 in the container of an engine.
 pub(crate) const INIT: &str = "init";
 /// What the results of a task that CRIU dumps are named after, since it never learns of a later attempt.
 pub(crate) const DUMPED: &str = "dumped";

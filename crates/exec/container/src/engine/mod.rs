@@ -21,6 +21,7 @@ mod reclaim;
 mod request;
 mod rights;
 mod session;
+mod signaling;
 mod stop_signal;
 mod streams;
 mod terminal;

@@ -9,26 +9,25 @@ use std::time::{Duration, Instant};
 use model::{Controllers, Ending, NotStarted, Oom, Outcome, Usage};
 use proto::supervisor::EngineTraits;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::process::{Pid, Signal};
+use rustix::process::Pid;
 use serde_json::{Value, json};
 
 use super::checkpoint::Checkpoint;
 use super::client::{Body, Engine, Error, OnHang, escape};
 use super::create::{create, not_started};
 use super::kernel_log::KernelLog;
+use super::signaling::{HOLD_INTERVAL, Signaler};
 use super::streams::Streams;
 use super::usage::Samples;
 use super::{parts, rights, stop_signal, terminal, traits};
 use crate::dump::{self, Dumps, NotStored};
 use crate::launch::{Task, cannot};
 use crate::processes::Processes;
-use crate::signals::{Received, Signals};
+use crate::signals::{self, Received, Signals};
 use crate::state::EndNote;
 
 /// How often the counters are read, and an engine that is unreachable is looked for.
 const INTERVAL: Duration = Duration::from_millis(200);
-/// How long the engine may take to pass a signal on, before the shim tries that itself.
-const SIGNAL_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a container that has ended during an outage of its engine waits for its exit code.
 const EXIT_CODE_WAIT_MAX: Duration = Duration::from_secs(3600);
 /// What Docker records for a container of which it finds no trace after a restart.
@@ -41,11 +40,13 @@ struct Session<'a> {
     /// The limits of the task that the engine has dropped.
     unenforced: Controllers,
     signals: Signals,
-    pid: Option<Pid>,
+    signaler: Signaler,
     /// What the container gets when its task is stopped.
     stop_signal: i32,
-    /// Whether that has happened.
-    is_stopped: Cell<bool>,
+    /// Whether its task was stopped.
+    is_stopped: bool,
+    /// Whether the container still ran at that time.
+    is_interrupted: bool,
     samples: Samples,
     kernel_log: Option<KernelLog>,
     /// Output may have been written while the engine was unreachable.
@@ -67,6 +68,7 @@ struct Attached {
 
 /// Runs the container, and notes its end.
 pub(crate) fn run(task: &Task, end: &EndNote) -> Result<Ending, NotStarted> {
+    signals::defer_named();
     rights::check(task).map_err(NotStarted::Refused)?;
     parts::prepare(task)?;
 
@@ -88,15 +90,18 @@ pub(crate) fn run(task: &Task, end: &EndNote) -> Result<Ending, NotStarted> {
     }
 
     let kernel_log = KernelLog::open();
+    let processes = Processes::of(&task.dir, &id);
+    let signaler = Signaler::new(&engine, &id, processes, !task.container.no_init);
     let mut session = Session {
         task,
         engine,
         id,
         unenforced,
         signals,
-        pid: None,
+        signaler,
         stop_signal: libc::SIGTERM,
-        is_stopped: Cell::new(false),
+        is_stopped: false,
+        is_interrupted: false,
         samples: Samples::default(),
         kernel_log,
         has_gap: false,
@@ -237,12 +242,10 @@ impl Session<'_> {
         let found = self.call("GET", "json")?;
         let pid = found["State"]["Pid"].as_i64().unwrap_or(0);
         self.stop_signal = stop_signal::of(&found);
-        self.pid = Pid::from_raw(pid as i32);
         self.samples = Samples::new(pid, &self.id);
-        if let Some(pid) = self.pid
-            && self.task.traits().is_rootless
-        {
+        if let Some(pid) = Pid::from_raw(pid as i32) {
             Processes::note_init(&self.task.dir, pid);
+            self.signaler.processes = self.processes();
         }
 
         let wait =
@@ -281,37 +284,38 @@ impl Session<'_> {
     }
 
     /// Waits for a moment, and passes signals on; returns which of the sources can be read.
-    fn pause(&self, sources: [Option<std::os::fd::BorrowedFd<'_>>; 2]) -> [bool; 2] {
+    fn pause(&mut self, sources: [Option<std::os::fd::BorrowedFd<'_>>; 2]) -> [bool; 2] {
         let [first, second] = sources.map(|source| source.unwrap_or(self.signals.as_fd()));
         let mut all = [first, second, self.signals.as_fd()]
             .map(|fd| PollFd::from_borrowed_fd(fd, PollFlags::IN));
-        let _ = poll(&mut all, Timespec::try_from(INTERVAL).ok().as_ref());
+        let time = if self.signaler.is_holding() { HOLD_INTERVAL } else { INTERVAL };
+        let _ = poll(&mut all, Timespec::try_from(time).ok().as_ref());
+        let readable = [0, 1].map(|at| sources[at].is_some() && !all[at].revents().is_empty());
 
-        while let Some(Received { signal, is_stop }) = self.signals.next_received() {
-            if signal.unsigned_abs() == self.task.launch.checkpoint_signal {
-                self.owes_request.set(true);
-            } else if signal == libc::SIGWINCH && self.task.launch.has_terminal {
-                self.resize();
-            } else if is_stop {
-                self.is_stopped.set(true);
-                self.pass_on(self.stop_signal);
-            } else {
-                self.pass_on(signal);
-            }
+        while let Some(received) = self.signals.next_received() {
+            self.pass_on(received);
         }
         if self.owes_request.get() {
             self.owes_request.set(!self.ask_for_checkpoint());
         }
-        [0, 1].map(|at| sources[at].is_some() && !all[at].revents().is_empty())
+        self.signaler.release_when_due();
+        readable
     }
 
-    /// Sends a signal to the command of the container.
-    fn pass_on(&self, signal: i32) {
-        let request = format!("POST /containers/{}/kill?signal={signal}", self.id);
-        if self.engine.with_timeout(SIGNAL_TIMEOUT).call(&request, &Value::Null).is_err()
-            && let Some((pid, signal)) = self.pid.zip(Signal::from_named_raw(signal))
-        {
-            self.processes().signal(pid, signal);
+    fn pass_on(&mut self, received: Received) {
+        let Received { signal, is_named } = received;
+        if is_named {
+            self.signaler.signal_all(signal, Duration::from_millis(self.task.launch.grace_ms));
+        } else if signal.unsigned_abs() == self.task.launch.checkpoint_signal {
+            self.owes_request.set(true);
+        } else if signal == libc::SIGWINCH && self.task.launch.has_terminal {
+            self.resize();
+        } else if signal == libc::SIGTERM {
+            self.is_stopped = true;
+            self.is_interrupted |= self.signaler.processes.init().is_some();
+            self.signaler.stop(self.stop_signal);
+        } else {
+            self.signaler.signal_main(signal);
         }
     }
 
@@ -328,7 +332,7 @@ impl Session<'_> {
         match processes.signal_handlers(signal) {
             Some(true) => {}
             None if processes.are_known() => return false,
-            Some(false) | None => self.pass_on(signal.cast_signed()),
+            Some(false) | None => self.signaler.signal_main(signal.cast_signed()),
         }
         true
     }
@@ -341,7 +345,6 @@ impl Session<'_> {
     /// Waits for an engine that has gone: while the container runs without it, and then for its exit code.
     fn attach_again(&mut self) -> ControlFlow<Outcome, Attached> {
         self.has_gap = true;
-        let gone = || ControlFlow::Break(Outcome::from_ending(Ending::Gone));
         let mut ended_at = None;
         loop {
             self.pause([None, None]);
@@ -357,10 +360,12 @@ impl Session<'_> {
                     {
                         return ControlFlow::Break(self.outcome(&found["State"]));
                     }
-                    Ok(_) => return gone(),
+                    Ok(_) => return ControlFlow::Break(self.outcome_without_code()),
                     Err(_) => {}
                 },
-                Err(Error::Refused { status: 404, .. }) => return gone(),
+                Err(Error::Refused { status: 404, .. }) => {
+                    return ControlFlow::Break(self.outcome_without_code());
+                }
                 Err(_) => {}
             }
 
@@ -368,11 +373,20 @@ impl Session<'_> {
                 continue;
             }
             let waited = ended_at.get_or_insert_with(Instant::now).elapsed();
-            let awaits_code = self.task.traits().keeps_containers && !self.is_stopped.get();
+            let awaits_code = self.task.traits().keeps_containers && !self.is_stopped;
             if !awaits_code || waited >= EXIT_CODE_WAIT_MAX {
-                return gone();
+                return ControlFlow::Break(self.outcome_without_code());
             }
         }
+    }
+
+    /// A container that has ended by its stop is no loss, or else a task that has timed out would run again.
+    fn outcome_without_code(&self) -> Outcome {
+        if !self.is_interrupted {
+            return Outcome::from_ending(Ending::Gone);
+        }
+        let ending = Ending::Signaled { signal: self.stop_signal };
+        Outcome { ending, ..self.outcome(&Value::Null) }
     }
 
     fn outcome(&self, state: &Value) -> Outcome {

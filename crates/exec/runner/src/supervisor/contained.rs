@@ -98,6 +98,7 @@ impl ContainerTask {
             has_stdin: options.stdin.is_some() || options.terminal,
             has_terminal: options.terminal,
             writes_items: has_items,
+            grace_ms: spec.grace_ms.unwrap_or_default(),
             ..Launch::default()
         };
         (task, launch)
@@ -135,6 +136,17 @@ impl ContainerTask {
 impl Contained {
     pub(super) fn new(task: &Arc<ContainerTask>) -> Contained {
         Contained { task: task.clone(), removed: Arc::default(), removing_since: None }
+    }
+
+    /// Whether its shim may outlive it for long, while an engine withholds the exit code.
+    pub(super) fn has_engine(&self) -> bool {
+        self.task.has_engine
+    }
+
+    /// A function for another thread, which tells whether it has ended.
+    pub(super) fn end_check(&self, attempt: Attempt) -> impl FnOnce() -> bool + use<> {
+        let task = self.task.clone();
+        move || Remains::of(&task.state, attempt).has_ended()
     }
 
     /// Has the container of an attempt removed whose shim is gone. Returns when to ask again, or `None` if it is done.

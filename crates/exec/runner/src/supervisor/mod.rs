@@ -16,6 +16,7 @@ mod contained;
 mod daemon;
 mod directories;
 mod disk_probe;
+mod due_stop;
 mod end_batch;
 mod engine_probe;
 mod error;

@@ -10,6 +10,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use super::checkpoint::CheckpointRequest;
 use super::contained::Contained;
 use super::directories::Check;
+use super::due_stop::DueStop;
 use super::meter::Measured;
 use super::prepared_task::PreparedTask;
 use super::termination::Termination;
@@ -61,6 +62,8 @@ pub(super) struct RunningAttempt {
     pub(super) stopped: Option<StopCause>,
     /// A stop that came after the main process had exited. It counts only if it cuts an output file short.
     pub(super) late_stop: Option<StopCause>,
+    /// A timeout that counts only if its container still runs.
+    pub(super) due_stop: Option<Box<DueStop>>,
     pub(super) termination: Termination,
     pub(super) started_us: u64,
     /// The same on the clock of its timeouts.
@@ -120,6 +123,7 @@ impl RunningAttempt {
             tree_watched: false,
             stopped: None,
             late_stop: None,
+            due_stop: None,
             termination: Termination::new(task.grace_us),
             started_us: 0,
             begun_at: now,
@@ -206,6 +210,11 @@ impl RunningAttempt {
         if cause == StopCause::Drain {
             return self.stop_with_checkpoint(now, cause);
         }
+        let is_timeout = matches!(cause, StopCause::Timeout | StopCause::Deadline);
+        if is_timeout && self.container.as_ref().is_some_and(Contained::has_engine) {
+            self.due_stop.get_or_insert_with(|| Box::new(DueStop::new(cause, now)));
+            return;
+        }
         if cause.is_interruption() {
             self.ask_for_checkpoint(now);
         }
@@ -268,6 +277,13 @@ impl RunningAttempt {
         if self.timeout_at.take_if(|at| *at <= now).is_some() {
             self.stop(now, StopCause::Timeout);
         }
+        if let Some((due, container)) = self.due_stop.as_mut().zip(self.container.as_ref())
+            && due.must_stop(now, container.end_check(self.attempt))
+        {
+            let cause = due.cause;
+            self.due_stop = None;
+            self.terminate(now, cause);
+        }
         self.signal_for_checkpoint(now);
         if self.main_exit.is_none()
             && let Some(cause) = self.checkpoint.as_ref().and_then(|request| request.overdue(now))
@@ -309,7 +325,8 @@ impl RunningAttempt {
             Some(request) if self.main_exit.is_none() => request.next(),
             _ => None,
         };
-        [self.timeout_at, self.warn_at, checkpoint_at].into_iter().flatten().min()
+        let due_at = self.due_stop.as_ref().map(|due| due.next_at);
+        [self.timeout_at, self.warn_at, checkpoint_at, due_at].into_iter().flatten().min()
     }
 }
 

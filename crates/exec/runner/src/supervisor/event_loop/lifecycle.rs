@@ -404,9 +404,10 @@ fn perform(running: &mut RunningAttempt, action: Action) {
             let main = running.main_exit.is_none().then_some(running.main_pid);
             let has_engine = running.task.container.as_ref().is_some_and(|task| task.has_engine());
             for (signal, to) in running.signals.drain(..) {
-                let reaches_shim = has_engine && to != model::SignalTarget::Steps;
-                if reaches_shim && signal == libc::SIGTERM {
-                    main.into_iter().for_each(container::send_literal_sigterm);
+                if has_engine && to != model::SignalTarget::Steps {
+                    if let Some(shim) = main {
+                        container::send_named_signal(shim, signal);
+                    }
                 } else {
                     running.tree.signal(signal, to, main);
                 }

@@ -25,6 +25,7 @@ fn an_image_keeps_the_promises_of_a_process() {
     engine.docker(&["commit", "model", "picky"]);
     engine.docker(&["rm", "model"]);
     a_script_runs_and_gets_the_stop_signal_of_its_image(&node);
+    signals_reach_the_program_of_a_script(&node, TOOL);
     memory_is_limited(&node, TOOL);
     let shared = |flags: &str| {
         let kibibytes =
@@ -154,8 +155,12 @@ fn a_container_that_outlives_its_engine_is_found_again() {
         (Some(5), 1)
     );
 
-    an_exit_without_the_engine_counts(&node, TOOL, |is_up| {
+    let status = an_exit_without_the_engine_counts(&node, TOOL, |is_up| {
         if is_up { engine.start_again() } else { engine.stop(Signal::TERM) }
+    });
+    assert!(status.contains("perhaps incomplete: its container engine was down"), "{status}");
+    an_exit_without_the_engine_counts(&node, TOOL, |is_up| {
+        engine.signal(if is_up { Signal::CONT } else { Signal::STOP });
     });
 }
 
@@ -195,13 +200,14 @@ fn a_node_without_its_engine_says_so_and_loses_no_work() {
 }
 
 #[test]
-fn a_node_without_root_removes_what_root_has_written() {
+fn a_node_without_root_reaches_the_processes_and_files_of_root() {
     let engine = Engine::start(&[]);
     for (path, mode) in [(engine.dir.path(), 0o711), (&engine.socket(), 0o660)] {
         fs::set_permissions(path, fs::Permissions::from_mode(mode)).unwrap();
     }
     std::os::unix::fs::chown(engine.socket(), Some(crate::node::NOBODY), None).unwrap();
     let node = Home::new().up_as_nobody(&["--container-engine", engine.socket().to_str().unwrap()]);
+    signals_reach_the_program_of_a_script(&node, TOOL);
     private_files_of_other_users_are_kept(&node, TOOL);
     files_of_other_users_are_removed(&node, TOOL);
     engine.until_empty();

@@ -172,7 +172,7 @@ fn a_stop_ends_all_of_it(node: &Node, kind: &str) {
 /// The image `picky` has the entry point `echo` and the stop signal SIGUSR1.
 fn a_script_runs_and_gets_the_stop_signal_of_its_image(node: &Node) {
     let script = "for s in USR1 TERM; do trap \"echo $s; test $s = TERM || exit 9\" $s; done; \
-        echo ready $((6 * 7)); while :; do sleep 0.1; done";
+        echo ready $((6 * 7)); while :; do sleep 0.1 || :; done";
     let job = format!("tasks:\n- container: {{image: picky, network: none}}\n  script: '{script}'");
     write(node, "picky.yaml", &job);
     done(node.windlass(&["run", "-d", "--file", "picky.yaml"]));
@@ -184,23 +184,61 @@ fn a_script_runs_and_gets_the_stop_signal_of_its_image(node: &Node) {
     assert_eq!(node.windlass(&["wait", "last"]).0.status.code(), Some(9));
 }
 
-/// Lets a task exit with 7 while its engine is down. `set_up` stops the engine for `false`, and starts it for `true`.
-fn an_exit_without_the_engine_counts(node: &Node, kind: &str, mut set_up: impl FnMut(bool)) {
-    let mark = mark(&node.home().path());
-    let script =
-        format!("echo ready; until test -e /here/end; do sleep 0.1; done; exit 7 # {mark}");
-    done(sh(node, &format!("-d {kind} --volume .:/here"), &script));
+/// The program is the child of a shell that dies of SIGTERM at once.
+fn signals_reach_the_program_of_a_script(node: &Node, kind: &str) {
+    let program = "trap 'echo warned' USR1; trap 'sleep 0.5; echo saved; exit' TERM; \
+        echo ready; while :; do sleep 0.1; done";
+    let script = format!("trap : USR1; sh -c \"{program}\"; echo wrong");
+    done(sh(node, &format!("-d {kind} --grace 10m"), &script));
     until_printed(node, "ready");
 
-    set_up(false);
-    write(node, "end", "");
+    done(node.windlass(&["signal", "last", "USR1"]));
+    until_printed(node, "warned");
+    done(node.windlass(&["cancel", "last"]));
+    assert_eq!(node.windlass(&["wait", "last"]).0.status.code(), Some(143));
+    assert_eq!(node.windlass(&["logs", "last"]).stdout(), "ready\nwarned\nsaved\n");
+}
+
+/// Lets a task exit with 7 while its engine is away. Then its timeout passes, and that of a task that still runs.
+/// `set_up` takes the engine away for `false`, and brings it back for `true`. Returns the status of the first task.
+fn an_exit_without_the_engine_counts(
+    node: &Node,
+    kind: &str,
+    mut set_up: impl FnMut(bool),
+) -> String {
+    let mark = mark(&node.home().path());
+    let _ = fs::remove_file(node.home().path().join("ends"));
+    let [ends, stays] = ["ends", "stays"].map(|file| {
+        let script = format!(
+            "echo ready; until test -e /here/{file}; do sleep 0.1; done; exit 7 # {mark}{file}"
+        );
+        let flags = format!("-d {kind} --volume .:/here --cpus 0.1 --timeout 1h");
+        let run = done(sh(node, &flags, &script));
+        until_printed(node, "ready");
+        run.trim().to_owned()
+    });
     let is_shim = |pid: &i32| {
         fs::read_to_string(format!("/proc/{pid}/comm")).is_ok_and(|name| name == "task-shim\n")
     };
-    until(|| processes_with(&mark).iter().all(is_shim).then_some(()));
+    let until_ended = |file: &str| {
+        until(|| processes_with(&format!("{mark}{file}")).iter().all(is_shim).then_some(()));
+    };
+
+    set_up(false);
+    write(node, "ends", "");
+    until_ended("ends");
+    for run in [&ends, &stays] {
+        done(node.windlass(&["timeout", "1ms", run]));
+    }
+    until_ended("stays");
     set_up(true);
-    let code = node.windlass(&["wait", "last"]).0.status.code();
-    assert_eq!((code, attempts(node).len()), (Some(7), 1));
+
+    for (run, code) in [(&ends, 7), (&stays, 124)] {
+        assert_eq!(node.windlass(&["wait", run]).0.status.code(), Some(code));
+        let status = node.windlass(&["status", run, "--json"]).json();
+        assert_eq!(status["elements"][0]["attempts"].as_array().unwrap().len(), 1, "{status}");
+    }
+    done(node.windlass(&["status", &ends])).split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 /// The node must not be root.

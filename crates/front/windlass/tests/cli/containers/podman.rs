@@ -125,6 +125,10 @@ fn podman_runs_a_task_once_and_stops_it() {
     an_exit_without_the_engine_counts(&node, KIND, |is_up| {
         if is_up { podman.start_service() } else { podman.kill_service() }
     });
+    let service = Pid::from_child(podman.service.as_ref().unwrap());
+    an_exit_without_the_engine_counts(&node, KIND, |is_up| {
+        kill_process(service, if is_up { Signal::CONT } else { Signal::STOP }).unwrap();
+    });
 }
 
 #[test]
@@ -187,6 +191,7 @@ fn a_rootless_podman_writes_as_the_nodes_user_and_admits_the_limits_that_it_drop
     says(node.windlass(&["why", "last"]), "cannot enforce its limits of cpu: its container engine");
     done(node.windlass(&["cancel", "last"]));
     files_and_results_come_back(&node, KIND);
+    signals_reach_the_program_of_a_script(&node, KIND);
 
     let mark = start_stubborn(&node, &format!("{KIND} --grace 0s"));
     let notes = node.home().path().join("data/containers/attempts");
@@ -198,11 +203,12 @@ fn a_rootless_podman_writes_as_the_nodes_user_and_admits_the_limits_that_it_drop
 }
 
 #[test]
-fn a_node_without_root_has_podman_remove_what_root_has_written() {
+fn a_node_without_root_reaches_the_processes_and_files_of_root_through_podman() {
     let podman = Podman::start(false);
     fs::set_permissions(podman.dir.path(), fs::Permissions::from_mode(0o711)).unwrap();
     std::os::unix::fs::chown(podman.socket(), Some(NOBODY), None).unwrap();
     let node = Home::new().up_as_nobody(&["--container-engine", &podman.socket()]);
+    signals_reach_the_program_of_a_script(&node, KIND);
     private_files_of_other_users_are_kept(&node, KIND);
     files_of_other_users_are_removed(&node, KIND);
 }
