@@ -201,6 +201,15 @@ impl Engine {
         }
     }
 
+    /// Describes a container. Podman up to 4.3 fails if the container exits during that call.
+    pub(super) fn inspect(&self, id: &str) -> Result<Value, Error> {
+        let ask = || self.call(&format!("GET /containers/{}/json", escape(id)), &Value::Null);
+        match ask() {
+            Err(Error::Refused { status: 500, .. }) => ask(),
+            answer => answer,
+        }
+    }
+
     /// Kills and removes a container, with the volumes that only it had.
     pub(crate) fn remove_container(&self, id: &str) -> Result<(), Error> {
         self.find(&format!("DELETE /containers/{}?force=1&v=1", escape(id))).map(drop)
@@ -259,4 +268,28 @@ pub(super) fn escape(text: &str) -> String {
         }
     });
     escaped.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::net::UnixListener;
+
+    use super::*;
+
+    #[test]
+    fn a_container_is_described_although_it_exits_during_the_first_call() {
+        let dir = tempfile::tempdir().unwrap();
+        let listener = UnixListener::bind(dir.path().join("sock")).unwrap();
+        let answers = [(500, r#"{"message":"no such process"}"#), (200, r#"{"Id":"a"}"#)];
+        std::thread::spawn(move || {
+            for (status, body) in answers {
+                let (mut stream, _) = listener.accept().unwrap();
+                BufReader::new(&stream).lines().find(|line| line.as_ref().unwrap().is_empty());
+                write!(stream, "HTTP/1.0 {status} X\r\n\r\n{body}").unwrap();
+            }
+        });
+
+        let found = Engine::new(dir.path().join("sock")).inspect("a").unwrap();
+        assert_eq!(found["Id"], "a");
+    }
 }

@@ -210,7 +210,8 @@ impl Session<'_> {
 
     fn follow(&mut self, mut attached: Attached) -> Outcome {
         loop {
-            let state = self.until_exit(attached.streams).and_then(|()| self.call("GET", "json"));
+            let state =
+                self.until_exit(attached.streams).and_then(|()| self.engine.inspect(&self.id));
             if let Some((dumps, checkpoint)) = self.dumps.as_ref().zip(self.dumped.take()) {
                 match self.store(dumps, &checkpoint) {
                     ControlFlow::Break(outcome) => return outcome,
@@ -239,7 +240,7 @@ impl Session<'_> {
 
     /// Returns when the output has ended and the engine has answered a wait, or has gone.
     fn until_exit(&mut self, streams: Streams) -> Result<(), Error> {
-        let found = self.call("GET", "json")?;
+        let found = self.engine.inspect(&self.id)?;
         let pid = found["State"]["Pid"].as_i64().unwrap_or(0);
         self.stop_signal = stop_signal::of(&found);
         self.samples = Samples::new(pid, &self.id);
@@ -348,7 +349,7 @@ impl Session<'_> {
         let mut ended_at = None;
         loop {
             self.pause([None, None]);
-            match self.call("GET", "json") {
+            match self.engine.inspect(&self.id) {
                 Ok(found) if found["State"]["Running"] == true => {
                     if let Ok(attached) = self.attach(false) {
                         return ControlFlow::Continue(attached);
