@@ -189,14 +189,19 @@ fn signals_reach_the_program_of_a_script(node: &Node, kind: &str) {
     let program = "trap 'echo warned' USR1; trap 'sleep 0.5; echo saved; exit' TERM; \
         echo ready; while :; do sleep 0.1; done";
     let script = format!("trap : USR1; sh -c \"{program}\"; echo wrong");
-    done(sh(node, &format!("-d {kind} --grace 10m"), &script));
-    until_printed(node, "ready");
+    // A named signal also keeps the container for a moment, so the stop is tried without one too.
+    for (is_warned, expected) in [(false, "ready\nsaved\n"), (true, "ready\nwarned\nsaved\n")] {
+        done(sh(node, &format!("-d {kind} --grace 10m"), &script));
+        until_printed(node, "ready");
+        if is_warned {
+            done(node.windlass(&["signal", "last", "USR1"]));
+            until_printed(node, "warned");
+        }
 
-    done(node.windlass(&["signal", "last", "USR1"]));
-    until_printed(node, "warned");
-    done(node.windlass(&["cancel", "last"]));
-    assert_eq!(node.windlass(&["wait", "last"]).0.status.code(), Some(143));
-    assert_eq!(node.windlass(&["logs", "last"]).stdout(), "ready\nwarned\nsaved\n");
+        done(node.windlass(&["cancel", "last"]));
+        assert_eq!(node.windlass(&["wait", "last"]).0.status.code(), Some(143));
+        assert_eq!(node.windlass(&["logs", "last"]).stdout(), expected);
+    }
 }
 
 /// Lets a task exit with 7 while its engine is away. Then its timeout passes, and that of a task that still runs.
