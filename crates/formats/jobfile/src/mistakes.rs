@@ -7,6 +7,7 @@ use model::job::slurm::ENVIRONMENT;
 use model::job::{Fault, other_language_position, script_position};
 use model::{JobDefinition, TaskSpec};
 
+use crate::forgotten_unit::{UNIT_HINT, forgotten_unit};
 use crate::shell_code::ShellScript;
 use crate::{placeholders, script};
 
@@ -38,6 +39,9 @@ fn of_task(definition: &JobDefinition, task: &TaskSpec, has_references: bool) ->
     }
     found
         .extend(mistakes::of_task(&task.graph.condition).map(|problem| Fault::new("if", &problem)));
+    if let Some(why) = forgotten_unit(task.resources.memory_bytes) {
+        found.push(Fault::new("resources.memory_bytes", &format!("{why}; {UNIT_HINT}")));
+    }
     found.extend(of_placeholders(definition, task, has_references).take(MISTAKES_MAX));
     if has_references {
         found.extend(of_references(definition, task).take(MISTAKES_MAX));

@@ -79,6 +79,10 @@ fn faults_of_a_task() {
         ("secrets: [A, B=?]", "3:16 tasks[0].secrets: `?` is not the name of a secret"),
         ("secrets: {A: null}", "3:13 tasks[0].secrets.A: has no value"),
         ("needs: [a]", "3:11 tasks[0].needs: `a` is not a task of this job"),
+        (
+            "resources: {memory: 512}",
+            "3:23 tasks[0].resources.memory: no program runs in 512 bytes…unit",
+        ),
         ("limits: {memory: 512}", "3:20 tasks[0].limits.memory: must be at least 4 MiB"),
     ] {
         check(&task(fields), &[fault]);

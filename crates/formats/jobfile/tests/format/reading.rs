@@ -8,7 +8,10 @@ use crate::helpers::{LONG, NIGHTLY, job, read, read_with, task, with_secret, wit
 #[test]
 fn short_and_long_spellings_of_a_task_mean_the_same() {
     for (short, long) in [
-        ("resources: {cpus: 0.5, memory: 1KiB}", "resources: {cpu_milli: 500, memory_bytes: 1024}"),
+        (
+            "resources: {cpus: 0.5, memory: 1MiB}",
+            "resources: {cpu_milli: 500, memory_bytes: 1048576}",
+        ),
         ("timeout: 20m", "timeout_ms: 1200000"),
         ("timeout: 0", "timeout_ms: null"),
         ("timeout: {run: 1s, pending: 2s}", "timeout_ms: 1000\n  pending_timeout: 2s"),

@@ -52,18 +52,7 @@ pub(super) async fn job(caller: &Caller, request: Request) -> Result<(JobSpec, A
     let moment = timetable::moment(&definition, now_ms());
     let job = in_place(|| definition.into_instance(&[], moment));
     let job = job.map_err(|faults| in_file(&text, &faults))?;
-    match forgotten_unit(&job) {
-        Some(fault) => Err(in_file(&text, &[fault])),
-        None => Ok((job, text)),
-    }
-}
-
-fn forgotten_unit(job: &JobSpec) -> Option<Fault> {
-    job.tasks.iter().enumerate().find_map(|(at, task)| {
-        let why = jobfile::forgotten_unit(task.resources.memory_bytes)?;
-        let field = format!("{}.resources.memory_bytes", job.task_field(at));
-        Some(Fault::new(&field, &format!("{why}; {}", jobfile::UNIT_HINT)))
-    })
+    Ok((job, text))
 }
 
 /// The problem for a refusal of the job of this text. It names the fields as the text does.
