@@ -41,7 +41,7 @@ fn router_of(operations: Vec<Operation>) -> Router<Rest> {
 
 /// All routes.
 pub(crate) fn router(service: Arc<Service>) -> Router {
-    let rest = Rest { service };
+    let rest = Rest { service, tick_requests: Arc::default() };
     let json_routes = router_of(WithJson::operations())
         .route(&openapi::__path_serve::path(), get(openapi::serve))
         .method_not_allowed_fallback(method_not_allowed)

@@ -120,20 +120,40 @@ pub(super) async fn run(
     body: Body<RunSchedule>,
 ) -> Result<Json<RequestedTick>, Problem> {
     let RunSchedule { force, unless_since, reason, actor } = body.validated()?;
-    if let Some(since) = unless_since
-        && let since_ms = instant("unless_since", Some(&since))?
-        && let Some(earlier) = rest.service.tick_requested(&caller, &schedule, since_ms).await?
-    {
-        return Ok(Json((&earlier).into()));
-    }
-
     let request = api::RunScheduleRequest {
         schedule,
         force,
         reason: reason.unwrap_or_default(),
         actor: actor.unwrap_or_default(),
     };
-    Ok(Json((&rest.service.run_schedule(&caller, request).await?).into()))
+    let Some(since) = unless_since else {
+        let guard = rest.tick_requests.clone().read_owned().await;
+        return run_holding(guard, rest, caller, request).await;
+    };
+
+    let since_ms = instant("unless_since", Some(&since))?;
+    let guard = rest.tick_requests.clone().write_owned().await;
+    match rest.service.tick_requested(&caller, &request.schedule, since_ms).await? {
+        Some(earlier) => Ok(Json((&earlier).into())),
+        None => run_holding(guard, rest, caller, request).await,
+    }
+}
+
+/// Requests a tick, and holds `guard` until the outcome is known. That needs a task of its own: a handler is
+/// dropped when its client hangs up, but what it has proposed is still committed.
+async fn run_holding(
+    guard: impl Send + 'static,
+    rest: Rest,
+    caller: Caller,
+    request: api::RunScheduleRequest,
+) -> Result<Json<RequestedTick>, Problem> {
+    let task = background::Isolated.spawn("tick request", async move {
+        let response = rest.service.run_schedule(&caller, request).await;
+        drop(guard);
+        response
+    });
+    let response = task.await.expect("requesting a tick does not panic")?;
+    Ok(Json((&response).into()))
 }
 
 /// Run the ticks of a past time range

@@ -105,6 +105,24 @@ fn a_repeated_request_for_a_tick_starts_no_other() {
 }
 
 #[test]
+fn simultaneous_requests_for_a_tick_start_one() {
+    let node = Home::new().up();
+    apply(
+        &node,
+        "{name: slow, schedule: {cron: '0 0 29 2 *', overlap: allow}, tasks: [{approval: true}]}",
+    );
+    let (api, token) = (node.api(), node.token());
+    let body = r#"{"unless_since": "2020-01-01T00:00:00Z"}"#;
+    let request = || call(api, &token, "/v1/schedules/slow/run", Some(body));
+    let answers = std::thread::scope(|scope| {
+        [(); 8].map(|()| scope.spawn(request)).map(|thread| thread.join().unwrap())
+    });
+    for (status, answer) in answers {
+        assert_eq!((status, &answer["tick"]["run"]), (200, &json!(1)), "{answer}");
+    }
+}
+
+#[test]
 fn a_plan_is_refused_where_a_submission_is() {
     let node = Home::new().up();
     windlass(&node, "quota set --default --runs 0", "");
