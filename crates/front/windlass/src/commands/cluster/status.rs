@@ -1,6 +1,8 @@
 //! `windlass cluster status`: the members of the cluster, their votes, the leader, and which failures the cluster
 //! survives.
 
+use std::collections::BTreeMap;
+
 use client::{Client, Target};
 use model::{Hint, NodeState, text};
 use proto::api::{
@@ -11,6 +13,8 @@ use crate::commands::node::heard;
 use crate::failure::Failure;
 use crate::show::out;
 use crate::show::table::{Align, Table, printable};
+
+type NodeStates = BTreeMap<String, String>;
 
 #[derive(clap::Args, Debug, Default)]
 pub(super) struct Args {
@@ -32,8 +36,8 @@ pub(super) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     out::data(hook_failure(&cluster))?;
     out::data(cluster.etcd.as_ref().map(etcd).unwrap_or_default())?;
     out::data(wrong_clocks(&cluster))?;
-    let draining = draining(&mut client, &cluster).await;
-    out::data(table(&cluster, &draining))?;
+    let states = node_states(&mut client, &cluster).await;
+    out::data(table(&cluster, &states))?;
     if cluster.leader.is_empty() && cluster.members.len() > 1 {
         let members = cluster.members.iter().map(|member| (&*member.name, member.heard.as_ref()));
         out::data(format!("\n{}", heard::table(members)))?;
@@ -41,15 +45,18 @@ pub(super) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     Ok(0)
 }
 
-/// The ids of the members whose drain is still under way. `ClusterMember.drained` only says that one
-/// was requested. The status is shown even if the nodes cannot be listed.
-async fn draining(client: &mut Client, cluster: &GetClusterResponse) -> Vec<String> {
-    if cluster.leader.is_empty() || !cluster.members.iter().any(|member| member.drained) {
-        return Vec::new();
+/// The states of the nodes by their ids. A member has a state only if it is a control node, and
+/// `ClusterMember.drained` only says that a drain was requested. The status is shown even if the
+/// nodes cannot be listed.
+async fn node_states(client: &mut Client, cluster: &GetClusterResponse) -> NodeStates {
+    let needs_state = |member: &ClusterMember| member.drained || member.state.is_empty();
+    if cluster.leader.is_empty() || !cluster.members.iter().any(needs_state) {
+        return NodeStates::new();
     }
-    let Ok(list) = client.rpc.list_nodes(ListNodesRequest {}).await else { return Vec::new() };
-    let nodes = list.into_inner().nodes.into_iter();
-    nodes.filter(|node| node.state == NodeState::Draining).map(|node| node.id).collect()
+    let Ok(list) = client.rpc.list_nodes(ListNodesRequest {}).await else {
+        return NodeStates::new();
+    };
+    list.into_inner().nodes.into_iter().map(|node| (node.id, node.state)).collect()
 }
 
 fn head(cluster: &GetClusterResponse) -> String {
@@ -128,9 +135,17 @@ fn wrong_clocks(cluster: &GetClusterResponse) -> String {
     if lines.is_empty() { lines } else { lines + "\n" }
 }
 
-/// `follows, drained`
-fn state(member: &ClusterMember, draining: &[String]) -> String {
-    let drained = if draining.contains(&member.id) {
+/// `follows, drained`. A worker has the state that `node ls` shows.
+fn state(member: &ClusterMember, states: &NodeStates) -> String {
+    let of_node = states.get(&member.id);
+    if member.state.is_empty()
+        && member.roles.contains("worker")
+        && let Some(state) = of_node
+    {
+        return state.clone();
+    }
+
+    let drained = if of_node.is_some_and(|state| *state == NodeState::Draining) {
         "draining"
     } else if member.drained {
         "drained"
@@ -141,7 +156,7 @@ fn state(member: &ClusterMember, draining: &[String]) -> String {
     words.collect::<Vec<_>>().join(", ")
 }
 
-fn table(cluster: &GetClusterResponse, draining: &[String]) -> String {
+fn table(cluster: &GetClusterResponse, states: &NodeStates) -> String {
     let mut table = Table::new(&[
         ("NAME", Align::Left),
         ("ROLES", Align::Left),
@@ -156,11 +171,36 @@ fn table(cluster: &GetClusterResponse, draining: &[String]) -> String {
             member.name.clone(),
             member.roles.clone(),
             member.vote.clone(),
-            state(member, draining),
+            state(member, states),
             member.behind.map(|behind| behind.to_string()).unwrap_or_default(),
             member.address.clone(),
             member.id.clone(),
         ]);
     }
     table.render()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_worker_has_the_state_of_its_node() {
+        for (roles, of_member, drained, of_node, expected) in [
+            ("worker", "", false, Some("disconnected"), "disconnected"),
+            ("worker", "", true, Some("draining"), "draining"),
+            ("worker", "", true, None, "drained"),
+            ("control,worker", "leads", false, Some("ready"), "leads"),
+            ("control,worker", "follows", true, Some("draining"), "follows, draining"),
+        ] {
+            let member = ClusterMember {
+                roles: roles.to_owned(),
+                state: of_member.to_owned(),
+                drained,
+                ..ClusterMember::default()
+            };
+            let states = NodeStates::from_iter(of_node.map(|one| (String::new(), one.to_owned())));
+            assert_eq!(state(&member, &states), expected);
+        }
+    }
 }
