@@ -1,4 +1,4 @@
-// What is known about nodes without contact.
+// What is known about nodes without contact, or with a fault.
 
 import { get } from "./api.js";
 
@@ -13,4 +13,11 @@ export async function withAbsences(nodes) {
     const absence = summaries.get(node.name) ?? summaries.get(`${node.name}@${node.id}`);
     return absence ? { ...node, reason: [absence, node.reason].filter(Boolean).join("; ") } : node;
   });
+}
+
+/** The findings of `windlass doctor` about a degraded node, which say since when, and what repairs it. */
+export async function faultsOf({ id, name, state }) {
+  if (state !== "degraded") return [];
+  const { findings } = await get(["cluster", "diagnosis"], { details: true });
+  return findings.filter(({ kind, node }) => kind === "node_degraded" && [name, `${name}@${id}`].includes(node));
 }

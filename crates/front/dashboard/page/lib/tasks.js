@@ -26,6 +26,12 @@ export function imageOf(task, images = []) {
   return digests.length > 0 ? `${name} (${digests.join(", ")})` : name;
 }
 
+/** The nodes that these tasks are limited to by name, if those are the same for all of them. */
+export function namedNodes(tasks) {
+  const lists = new Set(tasks.map(({ nodes }) => nodes?.names?.join(", ")));
+  return lists.size === 1 ? [...lists][0] : undefined;
+}
+
 /** The values of its parameters, by name. */
 export function parameters(job) {
   const variables = Object.entries(job.tasks[0].env ?? {}).filter(([name]) => name.startsWith("PARAM_"));

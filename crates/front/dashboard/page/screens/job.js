@@ -130,11 +130,13 @@ function History({ id, registered, query: { runs: limit = "50", grep, schedule =
 
 export default function Job({ id, rest: [tab], query }) {
   const live = useLive(() => load(id, query.version), [id, query.version]);
-  const current = query.version ? "versions" : ["versions", "pipeline"].includes(tab) ? tab : "runs";
+  const current = query.version ? "versions" : ["versions", "pipeline", "triggers"].includes(tab) ? tab : "runs";
   const isInPipeline = live.data?.upstream || live.data?.downstream;
+  const hasTriggers = live.data?.definition.webhook || live.data?.definition.watch;
   const tabs = [
     ["runs", "Over time", link(["jobs", id])],
     ...(isInPipeline ? [["pipeline", "Pipeline", link(["jobs", id, "pipeline"])]] : []),
+    ...(hasTriggers ? [["triggers", "Triggers", link(["jobs", id, "triggers"])]] : []),
     ["versions", "Versions", link(["jobs", id, "versions"])],
   ];
   const isHidden = login.value.details === "own" && live.data?.job.owner !== login.value.owner;

@@ -1,10 +1,10 @@
 // One node: its room, what runs there, and its drain.
 
 import { get, post } from "../lib/api.js";
-import { bytes, cause, count, parseDuration, printable, resources } from "../lib/format.js";
+import { bytes, cause, count, gpuMilli, parseDuration, printable, resources } from "../lib/format.js";
 import { useLive } from "../lib/live.js";
 import { hasRole } from "../lib/login.js";
-import { withAbsences } from "../lib/nodes.js";
+import { faultsOf, withAbsences } from "../lib/nodes.js";
 import { link } from "../lib/route.js";
 import { Action } from "../parts/action.js";
 import { Ago, Facts, Field, Heading, Loaded, Message, Section, State, Table, Took } from "../parts/basics.js";
@@ -46,18 +46,43 @@ function Actions({ node: { name, drain, planned_drain }, elements }) {
   <//>`;
 }
 
+function GpuActions({ node: { name, capacity, drained_gpus = [] } }) {
+  const change = (verb) => (values) => post(["nodes", name, "gpus", values.gpu, verb], { reason: values.reason });
+  const choices = drained_gpus.map(({ gpu }) => [gpu, gpu]);
+  return [
+    gpuMilli(capacity) > 0 &&
+      html`<${Action} label="Drain a GPU" title=${`Drain a GPU of ${name}?`} send=${change("drain")} isHarmful>
+        <p>No further task gets it. A task that has it goes on.</p>
+        <${Field} label="Number of the GPU" name="gpu" inputmode="numeric" pattern="[0-9]+" required wide />
+      <//>`,
+    choices.length > 0 &&
+      html`<${Action} label="Resume a GPU" title=${`Return a GPU of ${name} to service?`} send=${change("resume")}>
+        <${Field} label="Number of the GPU" name="gpu" choices=${choices} wide />
+      <//>`,
+  ];
+}
+
+const drainedGpu = ({ gpu, because, in_use }) =>
+  html`<div>${printable(`GPU ${gpu}${in_use ? ", still in use" : ""}, by ${cause(because)}`)}</div>`;
+
 function forwarding({ url, behind_bytes, failure }) {
   const progress = behind_bytes > 0 ? `${bytes(behind_bytes)} behind` : "up to date";
   return html`<div>${printable([url, progress, failure].filter(Boolean).join(": "))}</div>`;
 }
 
-function Body({ node, elements, reservation }) {
+const Fault = ({ summary, detail, repair, command }) => html`<p class="notice">
+  <${Message} text=${detail ?? summary} /><br /><${Message} text=${repair} />: <code>${printable(command)}</code>
+</p>`;
+
+function Body({ node, elements, reservation, faults }) {
   const { drain } = node;
   const facts = {
     Reason: node.reason && html`<${Message} text=${node.reason} />`,
     "Drained by": drain && printable(cause(drain.because)),
     "Tasks are stopped": drain?.until_at && elements.length > 0 && html`<${Ago} at=${drain.until_at} />`,
     "Drain begins": node.planned_drain && html`<${Ago} at=${node.planned_drain.at} />`,
+    "Planned by": node.planned_drain && printable(cause(node.planned_drain.because)),
+    "Drained GPUs": node.drained_gpus?.map(drainedGpu),
     Vote: drain?.gives_vote && "is being handed over",
     Data: drain?.gives_data
       ? "is being handed over"
@@ -76,7 +101,8 @@ function Body({ node, elements, reservation }) {
         .join(", "),
     ),
   };
-  return html`<${Facts} facts=${facts} />
+  return html`${faults.map(Fault)}
+    <${Facts} facts=${facts} />
     <${Section} title="Room"><${Facts} facts=${Object.fromEntries(roomOf([node]).map(([name, show]) => [name, show(node)]))} /><//>
     <${Section} title=${drain ? "In the way of the drain" : "What runs here"}>
       <${Table} columns=${COLUMNS} rows=${elements.slice(0, 500)} empty="Nothing." />
@@ -86,13 +112,13 @@ function Body({ node, elements, reservation }) {
 async function load(id) {
   const detail = await get(["nodes", id, "elements"]);
   const [node] = await withAbsences([detail.node]);
-  return { ...detail, node };
+  return { ...detail, node, faults: await faultsOf(node) };
 }
 
 export default function Node({ id }) {
   const live = useLive(() => load(id), [id], { everyMs: LOAD_EVERY_MS });
   return html`<${Heading} title=${`Node ${id}`} beside=${live.data && html`<${State} state=${live.data.node.state} />`}>
-      ${live.data && hasRole("operator") && html`<${Actions} ...${live.data} />`}
+      ${live.data && hasRole("operator") && html`<${GpuActions} ...${live.data} /><${Actions} ...${live.data} />`}
     <//>
     <${Loaded} live=${live}>${(data) => html`<${Body} ...${data} />`}<//>`;
 }

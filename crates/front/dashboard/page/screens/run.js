@@ -9,7 +9,7 @@ import { allTasks, hasIndices } from "../lib/tasks.js";
 import { Heading, Loaded, Tabs } from "../parts/basics.js";
 import { RunState, titleOf } from "../parts/run-table.js";
 import { Screen } from "../parts/screen.js";
-import { html } from "../vendor/preact.js";
+import { html, useState } from "../vendor/preact.js";
 import { Actions } from "./run/actions.js";
 import { Summary } from "./run/summary.js";
 
@@ -27,7 +27,9 @@ const TABS = [
 const OF_OUTLINE = ["Summary", "Timeline"];
 
 export default function Run({ id, rest: [tab = "summary", task], query }) {
-  const live = useLive(() => get(["runs", id]), [id], { isFinal: ({ run }) => run.ended_at });
+  // Keeping changes a run that has ended.
+  const [keeps, setKeeps] = useState(0);
+  const live = useLive(() => get(["runs", id]), [id, keeps], { isFinal: ({ run }) => run.ended_at });
   const { run, job } = live.data ?? {};
   const isAsItIs = run && run.owner === login.value.owner && hasJob(jobId(job));
   const offered = TABS.filter(([name]) =>
@@ -46,7 +48,7 @@ export default function Run({ id, rest: [tab = "summary", task], query }) {
       ? html`<${Screen} key=${`${tab} ${task}`} name=${`run/${task ? "task" : tab}`} ...${{ detail, task, query }} />`
       : html`<${Summary} detail=${detail} query=${query} />`;
   return html`<${Heading} title=${`Run ${run?.run ?? id} ${run ? titleOf(run) : ""}`} beside=${run && html`<${RunState} run=${run} />`}>
-      ${run && (isAsItIs || mayChange(run.owner)) && html`<${Actions} detail=${live.data} task=${task} index=${query.index} isAsItIs=${isAsItIs} />`}
+      ${run && (isAsItIs || mayChange(run.owner)) && html`<${Actions} detail=${live.data} task=${task} index=${query.index} isAsItIs=${isAsItIs} onKeep=${() => setKeeps(keeps + 1)} />`}
     <//>
     ${run?.details_hidden && html`<p class="notice">Only ${run.owner} sees the commands, variables, output and results of this run.</p>`}
     <${Tabs} label="Views of the run" tabs=${tabs} current=${tab} />

@@ -1,7 +1,7 @@
 // Who has used the cluster, whose turn it is, and what each owner may have.
 
 import { get } from "../lib/api.js";
-import { bytes, count, cpus, duration, gpuMilli, number, resources, sum, time } from "../lib/format.js";
+import { bytes, count, cpus, duration, gpuMilli, number, printable, resources, sum, time } from "../lib/format.js";
 import { useLive } from "../lib/live.js";
 import { link } from "../lib/route.js";
 import { Empty, Filter, Heading, Loaded, Section, Table } from "../parts/basics.js";
@@ -16,6 +16,13 @@ const PERIODS = [
   ["week", "7 days", 28, 6],
   ["month", "30 days", 30, 24],
 ];
+/** What a row of the usage may stand for: the value in the address, and the name of the column. */
+const GROUPS = [
+  ["", "Owner"],
+  ["account", "Account"],
+  ["namespace", "Namespace"],
+  ["job", "Job"],
+];
 /** Usage may read every attempt of the period, so the node gets this many times as long between two loads. */
 const [USAGE_REST, REST_MS_MIN, REST_MS_MAX] = [20, 3000, 30_000];
 /** As the style sheet has colors. */
@@ -26,13 +33,13 @@ const used = (hours) =>
   hours >= 100 ? `${number(Math.round(hours))}h` : hours >= 24 ? `${Math.round(hours)}h` : duration(hours * HOUR_MS);
 const ownerLink = ({ owner }) => html`<a href=${link(["runs"], { owner })}>${owner}</a>`;
 
-async function loadUsage([, , columns, hours]) {
+async function loadUsage([, , columns, hours], by) {
   const first = new Date();
   first.setHours(first.getHours() - (first.getHours() % hours) - (columns - 1) * hours, 0, 0, 0);
   const [since, begun] = [first.toISOString(), performance.now()];
   const [{ cpu_hours_reserved, gpu_hours_reserved }, report] = await Promise.all([
     get(["usage", "series"], { since, step_ms: hours * HOUR_MS }),
-    get(["usage"], { since }),
+    get(["usage"], { since, by }),
   ]);
   const startOf = (at) => time(first.getTime() + at * hours * HOUR_MS).slice(5, 16);
   const everyMs = Math.min(REST_MS_MAX, Math.max(REST_MS_MIN, USAGE_REST * (performance.now() - begun)));
@@ -69,7 +76,6 @@ function hoursIn(field) {
 }
 
 const HOURS = [
-  ["Owner", ({ name }) => ownerLink({ owner: name })],
   ["Attempts", ({ attempts }) => number(attempts), "number"],
   ["CPU hours", hoursIn("cpu_hours_reserved"), "number"],
   ["CPU hours used", hoursIn("cpu_hours_used"), "number"],
@@ -78,12 +84,14 @@ const HOURS = [
   ["GPU hours", hoursIn("gpu_hours_reserved"), "number"],
 ];
 
-const Hours = ({ rows, is_complete }) => html`<${Section} title="Usage in this period">
-  <p class="muted">
-    What an attempt has used is known once it has ended, and its memory counts at its peak.${!is_complete && " The sums are incomplete."}
-  </p>
-  <${Table} columns=${HOURS} rows=${rows} isStacked />
-<//>`;
+function Hours({ group: [by, heading], rows, is_complete }) {
+  const nameOf = ({ name }) => (by ? printable(name ?? "–") : ownerLink({ owner: name }));
+  return html`<${Section} title="Usage in this period">
+    <p class="muted">What an attempt has used is known once it has ended, and its memory counts at its peak.</p>
+    ${!is_complete && html`<p class="notice">The sums are incomplete: rows are left out, or runs of this period have expired, were purged or were lost in a restore.</p>`}
+    <${Table} columns=${[[heading, nameOf], ...HOURS]} rows=${rows} empty="No attempt is recorded." isStacked />
+  <//>`;
+}
 
 const percent = (share) => Meter({ used: share, all: 1, text: `${Math.round(100 * share)} %` });
 const SHARES = [
@@ -156,14 +164,18 @@ function Owners({ shares, quotas }) {
 
 export default function Sharing({ query }) {
   const period = PERIODS.find(([name]) => name === query.period) ?? PERIODS[0];
-  const usage = useLive(() => loadUsage(period), [period], { everyMs: ({ everyMs }) => everyMs, ignoresChanges: true });
+  const group = GROUPS.find(([name]) => name === query.by) ?? GROUPS[0];
+  const pace = { everyMs: ({ everyMs }) => everyMs, ignoresChanges: true };
+  const usage = useLive(() => loadUsage(period, group[0] || "owner"), [period, group], pace);
   const load = async () => Promise.all([get(["shares"]), get(["quotas"])]);
   return html`<${Heading} title="Sharing" />
-    <div class="above"><h2>Reserved CPUs, by owner</h2><${Filter} label="Period" name="period" choices=${PERIODS} /></div>
+    <div class="above"><h2>Reserved CPUs, by owner</h2>
+      <div class="filters"><${Filter} label="Period" name="period" choices=${PERIODS} /><${Filter} label="Sums by" name="by" choices=${GROUPS} /></div>
+    </div>
     <${Loaded} live=${usage}>
       ${({ cpu, gpu, startOf, report }) => html`<${Usage} owners=${cpu} startOf=${startOf} unit="CPU" />
         ${gpu.length > 0 && html`<${Section} title="Reserved GPUs, by owner"><${Usage} owners=${gpu} startOf=${startOf} unit="GPU" /><//>`}
-        ${report.rows.length > 0 && html`<${Hours} ...${report} />`}`}
+        ${(report.rows.length > 0 || !report.is_complete) && html`<${Hours} group=${group} ...${report} />`}`}
     <//>
     <${Loaded} live=${useLive(load, [])}>${([shares, quotas]) => html`<${Owners} shares=${shares} quotas=${quotas} />`}<//>`;
 }

@@ -68,6 +68,14 @@ function Reruns({ detail, select }) {
     <${Rerun} label="Rerun all" text=${`run ${run.run}`} detail=${detail} />`;
 }
 
+function Keep({ detail: { run, kept }, onKeep }) {
+  const [label, title, text] = kept
+    ? ["Stop keeping", `Stop keeping run ${run.run}?`, "The usual retention applies again, so an old run is deleted."]
+    : ["Keep", `Keep run ${run.run} for good?`, "It stays with its output and its artifacts, whatever the retention."];
+  const send = ({ reason }) => post(["runs", run.run, "keep"], { undo: Boolean(kept), reason }).then(onKeep);
+  return html`<${Action} label=${label} title=${title} send=${send} isHarmful=${Boolean(kept)}><p>${text}</p><//>`;
+}
+
 const CanceledOfRun = ({ run }) =>
   html`<${Loaded} live=${useActions(run)}>${({ cancel }) => html`<p>This ends the whole run: ${elements(cancel)}.</p>`}<//>`;
 
@@ -114,10 +122,15 @@ function Changes({ detail: { run, job }, select, isElement }) {
 }
 
 /** `task` and `index` are those that the page shows, if any. */
-export function Actions({ detail, task, index, isAsItIs }) {
+export function Actions({ detail, task, index, isAsItIs, onKeep }) {
   const { run, ended_at } = detail.run;
   const select = task && index ? `${task}[${index}]` : task;
-  if (ended_at) return !isAsItIs && html`<${Reruns} key=${select} detail=${detail} select=${select} />`;
+  if (ended_at) {
+    return (
+      !isAsItIs &&
+      html`<${Reruns} key=${select} detail=${detail} select=${select} /><${Keep} detail=${detail} onKeep=${onKeep} />`
+    );
+  }
   return html`${!isAsItIs && html`<${Changes} detail=${detail} select=${select} isElement=${Boolean(index)} />`}
     <${Action} label="Cancel run" title=${`Cancel run ${run}?`} isHarmful send=${(values) => post(["runs", run, "cancel"], values)}>
       <${CanceledOfRun} run=${run} />

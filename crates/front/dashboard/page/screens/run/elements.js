@@ -71,10 +71,12 @@ function peak({ usage, memory_peak_bytes }) {
 
 function outcomeOf({ element, attempt }) {
   const because = attempt?.because ?? element.because;
-  const saved = attempt?.outcome?.checkpoint;
+  const { checkpoint: saved, output_dropped_bytes: dropped, output_truncated } = attempt?.outcome ?? {};
   const result = attempt === element.attempts.at(-1) && element.result;
   return html`${printable([attempt?.summary, because && cause(because)].filter(Boolean).join("; "))}
     ${saved && html`<div>checkpoint: ${bytes(saved.bytes)} in ${count(saved.files, "file")}</div>`}
+    ${dropped > 0 && html`<div>output: ${bytes(dropped)} of it dropped</div>`}
+    ${output_truncated && html`<div>output: perhaps incomplete</div>`}
     ${result && html`<div>result: <code>${printable(result)}</code></div>`}`;
 }
 

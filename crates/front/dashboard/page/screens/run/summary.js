@@ -1,11 +1,11 @@
 // What a run is and where it stands. What needs a person comes first.
 
 import { get } from "../../lib/api.js";
-import { cause, duration, jobId, printable, shellLine, UNSUCCESSFUL } from "../../lib/format.js";
+import { cause, duration, jobId, printable, shellLine, time, UNSUCCESSFUL } from "../../lib/format.js";
 import { useLive } from "../../lib/live.js";
 import { hasRole, isOnlyForJobs, login } from "../../lib/login.js";
 import { link, linkWith } from "../../lib/route.js";
-import { allTasks, hasIndices, imageOf, parameters } from "../../lib/tasks.js";
+import { allTasks, hasIndices, imageOf, namedNodes, parameters } from "../../lib/tasks.js";
 import { Decision } from "../../parts/approval.js";
 import { Counts, Facts, Loaded, RunLink, Section, State, Table, Time, Took } from "../../parts/basics.js";
 import { Graph } from "../../parts/graph.js";
@@ -34,6 +34,7 @@ function RunFacts({ detail: { run, job, images, source, parent, rerun_of, cancel
     Owner: run.owner,
     "Runs as": job.run_as,
     Image: !second && first.container?.image && html`<code>${printable(imageOf(first, images))}</code>`,
+    "Only on": namedNodes(allTasks(job).filter(({ approval }) => !approval)),
     Submitted: html`<${Time} at=${run.submitted_at} />`,
     "Not before": job.not_before && html`<${Time} at=${job.not_before} />`,
     "Start delay": job.start_delay_ms && duration(job.start_delay_ms),
@@ -44,6 +45,7 @@ function RunFacts({ detail: { run, job, images, source, parent, rerun_of, cancel
     Tick:
       source?.tick &&
       html`<a href=${link(["schedules", `${name}:${source.schedule}`])}><${Time} at=${source.tick} /></a>`,
+    Period: source?.period_start && `${time(source.period_start)} to ${time(source.period_end)}`,
     "Child of": parent && html`<${RunLink} run=${parent.run} />`,
     "Repaired by": run.repaired_by && html`<${RunLink} run=${run.repaired_by} />`,
     "Rerun of": rerun_of && html`<${RunLink} run=${rerun_of} />`,

@@ -3,7 +3,7 @@
 import { get } from "../../lib/api.js";
 import { count, duration, printable, resources, shellLine, UNSUCCESSFUL } from "../../lib/format.js";
 import { link } from "../../lib/route.js";
-import { allTasks, hasIndices, imageOf, neededNames } from "../../lib/tasks.js";
+import { allTasks, hasIndices, imageOf, namedNodes, neededNames } from "../../lib/tasks.js";
 import { Empty, Facts, Section } from "../../parts/basics.js";
 import { Why } from "../../parts/why.js";
 import { html } from "../../vendor/preact.js";
@@ -37,6 +37,7 @@ export default function Task({ detail: { run, job, images }, task: name, query }
     Command: task.command.length > 0 && html`<code>${printable(shellLine(task.command))}</code>`,
     Image: task.container?.image && html`<code>${printable(imageOf(task, images))}</code>`,
     Reserves: resources(task.resources),
+    "Only on": namedNodes([task]),
     Gang:
       task.gang &&
       `${count(task.gang.size, "member")}${task.gang.first_only ? ", of which the first runs the command" : ""}`,

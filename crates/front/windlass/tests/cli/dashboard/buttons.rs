@@ -15,7 +15,7 @@ const LOSE_ANSWER: &str = "const real = fetch;
         throw new TypeError('lost');
     };";
 
-fn with_axe(node: &Node) -> Result<Browser> {
+pub(super) fn with_axe(node: &Node) -> Result<Browser> {
     let axe = testkit::needs::fetched("npm/node_modules/axe-core/axe.min.js");
     let browser = logged_in(node)?;
     browser.run(&std::fs::read_to_string(axe)?, &[])?;
@@ -23,7 +23,7 @@ fn with_axe(node: &Node) -> Result<Browser> {
 }
 
 /// Waits for a text, and checks that the page is readable then.
-fn until_readable(browser: &Browser, text: &str) -> Result<()> {
+pub(super) fn until_readable(browser: &Browser, text: &str) -> Result<()> {
     browser.until_shown(text)?;
     if let Ok(dir) = std::env::var("WINDLASS_PICTURES") {
         let name = text.replace(|c: char| !c.is_alphanumeric(), "-");
@@ -41,7 +41,7 @@ fn submit(browser: &Browser) -> Result<()> {
     browser.run("document.querySelector('dialog[open] form').requestSubmit()", &[]).map(drop)
 }
 
-fn submit_and_close(browser: &Browser) -> Result<()> {
+pub(super) fn submit_and_close(browser: &Browser) -> Result<()> {
     submit(browser)?;
     browser.until("!document.querySelector('dialog')")
 }
@@ -53,7 +53,7 @@ fn go_back(browser: &Browser) -> Result<()> {
 }
 
 /// Replaces the value of a field.
-fn set(browser: &Browser, name: &str, value: &str) -> Result<()> {
+pub(super) fn set(browser: &Browser, name: &str, value: &str) -> Result<()> {
     let field = format!("document.querySelector('[name=\"{name}\"]')");
     browser.until(&field)?;
     let script = format!(

@@ -10,6 +10,7 @@ mod hostile;
 mod logins;
 mod logs;
 mod offers;
+mod operations;
 mod over_time;
 mod screens;
 mod summaries;
