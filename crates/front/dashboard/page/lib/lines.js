@@ -22,6 +22,8 @@ export class Lines {
   state = new Value("loading");
   version = new Value(0);
   dropped = 0;
+  /** Whether the node has put a note among them, such as that output is missing. */
+  hasMarks = false;
   #lastId;
 
   constructor() {
@@ -29,7 +31,7 @@ export class Lines {
   }
 
   #clear() {
-    Object.assign(this, { texts: [], times: [], sources: [], characters: 0, dropped: 0 });
+    Object.assign(this, { texts: [], times: [], sources: [], characters: 0, dropped: 0, hasMarks: false });
     this.streams = new Map();
     /** The stretches of color, by the number of their line in the whole output. */
     this.looks = new Map();
@@ -64,6 +66,7 @@ export class Lines {
         ? Uint8Array.from(atob(data), (byte) => byte.charCodeAt(0))
         : new TextEncoder().encode(data);
     let text = source.decoder ? source.decoder.decode(bytes(), { stream: true }) : data;
+    if (stream === "mark") this.hasMarks = true;
     if (stream === "mark" && !text.endsWith("\n")) text += "\n";
     const time = Date.parse(at);
     if (source.rest || hasControls(text)) {

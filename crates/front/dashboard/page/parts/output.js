@@ -61,6 +61,9 @@ function rowOf(rows, line) {
   return low;
 }
 
+/** A note about missing output may have no time. It gets as many spaces, so that the lines stay aligned. */
+const timeOf = (clock, ms) => (Number.isNaN(ms) ? "\u00a0".repeat(clock.format(0).length) : clock.format(ms));
+
 /** There, a line is wider than the screen. */
 export const isNarrow = () => innerWidth < 760;
 
@@ -88,7 +91,7 @@ function Wrapped({ lines, rows, marked, match, follows, setFollows, clock, nameO
     const line = rows.line(page * PAGE_ROWS + at);
     const source = lines.sources[line];
     return html`<div class=${`${source.stream} ${line === marked ? "marked" : ""}`}>
-      ${clock && html`<time>${clock.format(lines.times[line])} </time>`}${nameOf?.(source) && html`<b>${nameOf(source)} </b>`}${Line({ lines, line, match: line === marked && match })}
+      ${clock && html`<time>${timeOf(clock, lines.times[line])} </time>`}${nameOf?.(source) && html`<b>${nameOf(source)} </b>`}${Line({ lines, line, match: line === marked && match })}
     </div>`;
   };
   return html`<div class="log wrapped" ref=${frame} tabindex="0" role="group" aria-label="Output" onScroll=${onScroll}>
@@ -145,7 +148,7 @@ function Scrolled({ lines, rows, marked, match, follows, setFollows, clock, name
     const [source, place] = [lines.sources[line], lines.dropped + line + 1];
     return html`<div class=${`${source.stream} ${line === marked ? "marked" : ""}`}>
       <a href=${hrefOf(place)} tabindex="-1" style=${{ width: digits }}>${place}</a>
-      ${clock && html`<time>${clock.format(lines.times[line])}</time>`}
+      ${clock && html`<time>${timeOf(clock, lines.times[line])}</time>`}
       ${nameOf && html`<b>${nameOf(source)}</b>`}
       ${Line({ lines, line, match: line === marked && match })}
     </div>`;

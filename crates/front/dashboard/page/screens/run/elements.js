@@ -97,7 +97,7 @@ function AttemptTable({ run, elements }) {
     ["Outcome", outcomeOf, "grow"],
     ["Node", ({ attempt }) => attempt && html`<${NodeLink} name=${attempt.node} />`],
     ["Took", ({ attempt }) => attempt && html`<${AttemptTook} attempt=${attempt} />`, "number"],
-    ["CPU", used(({ cpu_us }) => duration(cpu_us / 1000)), "number"],
+    ["CPU", used(({ cpu_us }) => (cpu_us ? duration(cpu_us / 1000) : "")), "number"],
     ["Peak memory", used(peak), "number"],
   ];
   return html`<${Table} columns=${columns} rows=${rows} empty="No element matches." isStacked />`;

@@ -99,6 +99,7 @@ export default function Log({
     (source.attempt > 1 ? `#${source.attempt}` : "");
   const choices = [["", "all"], ...tasks.slice(0, 2500).map(({ name }) => [name, short(name)])];
   const total = count(lines.texts.length, "line");
+  const progress = state === "complete" && lines.hasMarks ? "ended" : STATES[state];
   return html`<search class="filters">
       ${tasks.length > 1 && html`<${Filter} label="Task" name="task" choices=${choices} />`}
       ${run.elements > tasks.length && html`<${Filter} label="Index" name="index" placeholder="3, or 1-10" />`}
@@ -112,7 +113,7 @@ export default function Log({
     ${rerun_of && html`<${TakenOver} run=${run.run} task=${task || (index && tasks[0].name)} index=${index} />`}
     <div class="toolbar">
       <span class="muted" aria-busy=${state === "loading"}>
-        ${filter && `${number(rows.length)} of `}${total}${STATES[state] && `, ${STATES[state]}`}
+        ${filter && `${number(rows.length)} of `}${total}${progress && `, ${progress}`}
         ${lines.dropped > 0 && `; ${number(lines.dropped)} earlier ones are only in the download`}
       </span>
       <${Field} label="Follow" type="checkbox" checked=${follows} onChange=${({ target }) => setFollows(target.checked)} />

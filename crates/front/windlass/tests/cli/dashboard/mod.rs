@@ -9,6 +9,7 @@ mod graphs;
 mod hostile;
 mod logins;
 mod logs;
+mod machines;
 mod offers;
 mod operations;
 mod over_time;
@@ -16,6 +17,7 @@ mod screens;
 mod summaries;
 mod views;
 mod work;
+mod workers;
 
 use anyhow::Result;
 use browser::Browser;
