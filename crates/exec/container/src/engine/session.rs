@@ -119,10 +119,6 @@ pub(crate) fn run(task: &Task, end: &EndNote) -> Result<Ending, NotStarted> {
 }
 
 impl Session<'_> {
-    fn call(&self, method: &str, what: &str) -> Result<Value, Error> {
-        self.engine.call(&format!("{method} /containers/{}/{what}", self.id), &Value::Null)
-    }
-
     fn processes(&self) -> Processes {
         Processes::of(&self.task.dir, &self.id)
     }
