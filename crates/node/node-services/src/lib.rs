@@ -17,6 +17,7 @@ mod awaited;
 pub mod changes;
 mod cluster_gauges;
 pub mod cluster_time;
+pub mod consequences;
 pub mod doctor;
 pub mod exec;
 pub mod feed;

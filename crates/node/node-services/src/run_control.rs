@@ -87,7 +87,7 @@ impl RunControl<'_> {
     }
 
     /// One command for a whole run, or else one for each selected task.
-    fn cancel_commands(
+    pub(crate) fn cancel_commands(
         &self,
         resolved: &Resolved,
         because: &Cause,

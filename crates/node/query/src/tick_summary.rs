@@ -111,6 +111,32 @@ pub fn add_failed_runs(
     }
 }
 
+/// Gives each tick that needs a repair the ticks that it would wait for if a backfill queued it now.
+pub fn add_obstacles(
+    view: &View,
+    history: &History,
+    found: &FoundJob,
+    position: usize,
+    summaries: &mut [TickSummary],
+) -> Result<(), Refused> {
+    if found.definition.schedules[position].wait_for.is_empty() {
+        return Ok(());
+    }
+    let ticks = Ticks::new(view, history, found, position)?;
+    let unfinished = [TickState::Missing, TickState::Failed, TickState::Stale].map(TickState::name);
+    for summary in summaries.iter_mut().filter(|one| unfinished.contains(&one.state.as_str())) {
+        let tick = Moment { at_ms: summary.tick_ms, offset_s: summary.offset_s };
+        let Some(wait) = ticks.wait_if_queued(tick) else { continue };
+        let TickSummary { awaited, why, repairs, .. } = explain(&summary.schedule, &wait);
+        summary.awaited = awaited;
+        if summary.why.is_empty() {
+            summary.why = why.replacen("it waits", "it would wait", 1);
+            summary.repairs = repairs;
+        }
+    }
+    Ok(())
+}
+
 /// The ticks at these times, by their time. A time that is no tick of the schedule is left out.
 pub(crate) fn at_times(
     view: &View,

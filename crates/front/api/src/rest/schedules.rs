@@ -7,6 +7,10 @@ use json::{
     Backfill, Backfilled, ChangeRequest, Ledger, MarkTicks, MarkedTicks, RequestedTick,
     RunSchedule, Schedules, TickStates,
 };
+use model::JobId;
+use node_services::Refused;
+use node_services::query::jobs::FoundJob;
+use node_services::query::tick_summary;
 use proto::api;
 use serde::Deserialize;
 use utoipa::IntoParams;
@@ -18,6 +22,7 @@ use super::request::{Body, Params};
 use super::state::Rest;
 use crate::auth::caller::Caller;
 use crate::reply::problem::Problem;
+use crate::reply::refusal::invalid;
 
 /// List the schedules, with their last and their next tick
 #[utoipa::path(get, path = "/v1/schedules", tag = "schedules", operation_id = "list_schedules", params(Page),
@@ -139,26 +144,45 @@ pub(super) async fn run(
     }
 }
 
-/// Requests a tick, and holds `guard` until the outcome is known. That needs a task of its own: a handler is
-/// dropped when its client hangs up, but what it has proposed is still committed.
+/// Requests a tick, and holds `guard` until the outcome is known.
 async fn run_holding(
     guard: impl Send + 'static,
     rest: Rest,
     caller: Caller,
     request: api::RunScheduleRequest,
 ) -> Result<Json<RequestedTick>, Problem> {
+    let run = async move { rest.service.run_schedule(&caller, request).await };
+    Ok(Json((&holding(guard, run).await?).into()))
+}
+
+/// Holds `guard` until a request has its outcome. That needs a task of its own: a handler is dropped when its
+/// client hangs up, but what it has proposed is still committed.
+async fn holding<T: Send + 'static>(
+    guard: impl Send + 'static,
+    request: impl Future<Output = Result<T, Refused>> + Send + 'static,
+) -> Result<T, Refused> {
     let task = background::Isolated.spawn("tick request", async move {
-        let response = rest.service.run_schedule(&caller, request).await;
+        let response = request.await;
         drop(guard);
         response
     });
-    let response = task.await.expect("requesting a tick does not panic")?;
-    Ok(Json((&response).into()))
+    task.await.expect("requesting ticks does not panic")
+}
+
+/// A backfill that may have been requested before.
+#[derive(Debug, Default, Deserialize, IntoParams)]
+#[serde(default, deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub(super) struct Repetition {
+    /// Also leaves out the ticks that a backfill has started at this time or later. To repeat a request whose
+    /// response was lost, give the time at which it was first sent.
+    #[param(format = "date-time")]
+    unless_since: Option<String>,
 }
 
 /// Run the ticks of a past time range
 #[utoipa::path(post, path = "/v1/schedules/{schedule}/backfill", tag = "schedules", operation_id = "backfill_schedule",
-    params(("schedule" = String, Path, description = "`nightly:weekend`, or the name of a job with one schedule")),
+    params(("schedule" = String, Path, description = "`nightly:weekend`, or the name of a job with one schedule"), Repetition),
     request_body = Backfill,
     responses((status = 200, description = "The ticks", body = Backfilled),
         (status = 409, description = "Too many ticks wait, or the token that the job was applied with is no longer valid", body = super::Problem, content_type = "application/problem+json")))]
@@ -166,6 +190,7 @@ pub(super) async fn backfill(
     State(rest): State<Rest>,
     caller: Caller,
     Path(schedule): Path<String>,
+    Params(Repetition { unless_since }): Params<Repetition>,
     body: Body<Backfill>,
 ) -> Result<Json<Backfilled>, Problem> {
     let Backfill {
@@ -194,6 +219,10 @@ pub(super) async fn backfill(
         let to_ms = if to.is_some() { instant("to", to)? } else { u64::MAX };
         from_ms..=to_ms
     };
+    // A range of periods may lie between two ticks.
+    if range.is_empty() && !by_period {
+        return Err(invalid("to: must not be before `from`").into());
+    }
 
     let params =
         params.into_iter().map(|(name, value)| proto::job::Variable { name, value: value.into() });
@@ -212,7 +241,16 @@ pub(super) async fn backfill(
         reason: reason.unwrap_or_default(),
         actor: actor.unwrap_or_default(),
     };
-    Ok(Json((&rest.service.backfill_schedule(&caller, request).await?).into()))
+    let since_ms = unless_since.map(|since| instant("unless_since", Some(&since))).transpose()?;
+    let requests = rest.tick_requests.clone();
+    let backfill =
+        async move { rest.service.backfill_unless_since(&caller, request, since_ms).await };
+    let response = match since_ms {
+        _ if dry_run => backfill.await?,
+        None => holding(requests.read_owned().await, backfill).await?,
+        Some(_) => holding(requests.write_owned().await, backfill).await?,
+    };
+    Ok(Json((&response).into()))
 }
 
 /// Some ticks of a schedule.
@@ -226,6 +264,8 @@ pub(super) struct TickRange {
     to: Option<String>,
     /// Takes the ticks whose periods overlap the range, instead of those in it.
     by_period: Option<bool>,
+    /// Gives missing, failed and stale ticks the ticks that they would wait for if a backfill queued them now.
+    obstacles: Option<bool>,
     /// The maximum number of ticks.
     #[param(minimum = 1, maximum = 1000, default = 100)]
     limit: Option<u32>,
@@ -253,8 +293,26 @@ pub(super) async fn states(
     let range = rest.service.local_range(&caller, &schedule, from, to, by_period).await?;
 
     let to_ms = next_to_ms.unwrap_or(*range.end());
-    let request = api::ListTickStatesRequest { schedule, from_ms: *range.start(), to_ms, limit };
-    let page = TickStates::from(&rest.service.list_tick_states(&caller, request).await?);
+    let from_ms = *range.start();
+    let request = api::ListTickStatesRequest { schedule: schedule.clone(), from_ms, to_ms, limit };
+    let mut page = rest.service.list_tick_states(&caller, request).await?;
+    if wanted.obstacles.unwrap_or_default() {
+        let (id, name) = JobId::parse_with_schedule(&schedule).map_err(invalid)?;
+        let runs = rest.service.handle.runs();
+        let added = runs.read(|view, history| {
+            let found = FoundJob::find(view, &id, None)?;
+            tick_summary::add_obstacles(
+                view,
+                history,
+                &found,
+                found.position(name)?,
+                &mut page.ticks,
+            )
+        });
+        added.await?;
+    }
+
+    let page = TickStates::from(&page);
     Ok((cursor::headers(&uri, page.next_cursor.as_deref().unwrap_or_default()), Json(page)))
 }
 

@@ -10,7 +10,7 @@ use crate::calls::Service;
 #[derive(Clone)]
 pub(super) struct Rest {
     pub(super) service: Arc<Service>,
-    /// Held until a request for a tick is committed: shared, but exclusively by one that may be a repetition, so
+    /// Held until a request for a tick or a backfill is committed: shared, but exclusively by one that may be a repetition, so
     /// that it sees the ticks of all requests before it.
     pub(super) tick_requests: Arc<RwLock<()>>,
 }

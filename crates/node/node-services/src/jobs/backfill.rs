@@ -3,22 +3,27 @@
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
-use history::History;
-use model::{Cause, Hinted, Moment, Refused, RunId, ScheduleId, Trigger, instant};
+use history::{History, TickFilter};
+use model::{Cause, Hinted, Moment, Refused, RunId, ScheduleId, TickOutcome, Trigger, instant};
 use node_cluster::commit::unexpected;
 use proto::job::Variable;
 use proto::peer::DroppedTicks;
 use proto::record::{self, DueTick, command::Kind};
 use query::View;
 use query::jobs::FoundJob;
+use query::ledger::ledger_page;
 use query::ticks::{Downstream, Selection, Ticks, Wanted};
 use state_machine::{Answer, FailedTick, PendingTick};
+use system::blocking::in_place;
 use system::now_ms;
 
 use super::Schedules;
+use crate::consequences::try_out;
 
 /// How many pairs of a tick and an awaited schedule a backfill may have.
 const WINDOWS_MAX: usize = 50_000;
+/// The entries of a ledger that are read at once.
+const LEDGER_PAGE: usize = 1_000;
 
 /// Which ticks a backfill should run.
 #[derive(Clone)]
@@ -31,6 +36,8 @@ pub struct BackfillScope<'a> {
     pub params: &'a [Variable],
     /// Whether the ticks that wait for them run too.
     pub has_downstream: bool,
+    /// Leaves out the ticks that a backfill has started at this time or later, Unix milliseconds.
+    pub unless_since_ms: Option<u64>,
 }
 
 /// What a backfill would queue.
@@ -63,9 +70,9 @@ impl Schedules<'_> {
         position: usize,
         scope: BackfillScope<'_>,
     ) -> Result<BackfillPlan, Refused> {
-        let BackfillScope { range, wanted, params, has_downstream } = scope;
+        let BackfillScope { range, wanted, params, has_downstream, unless_since_ms } = scope;
         let view = self.state.view().await?;
-        if wanted.missed || wanted.unfinished {
+        if wanted.missed || wanted.unfinished || unless_since_ms.is_some() {
             self.history.require_complete()?;
         }
         let pairs = Vec::from_iter(params.iter().map(|one| (one.name.clone(), one.value.clone())));
@@ -96,6 +103,17 @@ impl Schedules<'_> {
                 all.sort_by_key(|tick| tick.at_ms);
                 let unfinished = wanted.unfinished.then_some(&range);
                 downstream = ticks.downstream_with(&all, unfinished, now_ms())?;
+            }
+
+            if let Some(since_ms) = unless_since_ms {
+                let started = started_since(&view, history, found, position, since_ms);
+                leave_out(&mut selection, &started);
+                for part in &mut downstream {
+                    let started =
+                        started_since(&view, history, &part.found, part.position, since_ms);
+                    leave_out(&mut part.selection, &started);
+                    part.messages.retain(|tick| !started.contains(&tick.at_ms));
+                }
             }
 
             let messages = ticks.messages(&selection.ticks);
@@ -139,6 +157,23 @@ impl Schedules<'_> {
         Ok(CanceledBackfill { dropped, downstream, warnings })
     }
 
+    /// What [`cancel_backfill`](Self::cancel_backfill) would drop. It changes nothing.
+    pub async fn plan_cancel(
+        &self,
+        found: &FoundJob,
+        position: usize,
+        because: Cause,
+    ) -> Result<CanceledBackfill, Refused> {
+        let command = Kind::BackfillSchedule(self.backfill_command(found, position, because));
+        let mut copy = self.state.view().await?.state.clone();
+        match in_place(|| try_out(&mut copy, [command])).answers.pop() {
+            Some(Answer::Backfilled { dropped, downstream }) => {
+                Ok(CanceledBackfill { dropped, downstream, warnings: Vec::new() })
+            }
+            _ => Err(Refused::conflict(format!("`{}` has just been changed", found.id))),
+        }
+    }
+
     /// Queues these ticks, of which there is at least one.
     pub async fn backfill(
         &self,
@@ -173,6 +208,42 @@ impl Schedules<'_> {
             ..record::BackfillSchedule::default()
         }
     }
+}
+
+/// The times of the ticks for which a backfill has started a run at `since_ms` or later.
+fn started_since(
+    view: &View,
+    history: &History,
+    found: &FoundJob,
+    position: usize,
+    since_ms: u64,
+) -> BTreeSet<u64> {
+    let schedule = Some(found.job.schedules[position].name.to_string());
+    let filter = TickFilter { job: found.id.clone(), schedule };
+    let mut started = BTreeSet::new();
+    let mut before = None;
+    loop {
+        let page = ledger_page(view, history, &filter, before, LEDGER_PAGE);
+        let records = page.records.iter().map(|(_, record)| record);
+        let recent = records.filter(|record| record.decided_ms >= since_ms);
+        let ran = recent.filter(|record| {
+            record.trigger == Trigger::Backfill && record.outcome == TickOutcome::Ran
+        });
+        started.extend(ran.map(|record| record.tick.at_ms));
+
+        let is_past = page.records.last().is_some_and(|(_, last)| last.decided_ms < since_ms);
+        if is_past || page.next.is_none() {
+            return started;
+        }
+        before = page.next;
+    }
+}
+
+/// Moves the ticks with these times to those that are left out.
+fn leave_out(selection: &mut Selection, times_ms: &BTreeSet<u64>) {
+    let ticks = selection.ticks.extract_if(.., |tick| times_ms.contains(&tick.at_ms));
+    selection.left_out.extend(ticks);
+    selection.succeeded = selection.succeeded.min(selection.ticks.len() as u64);
 }
 
 /// Keeps the command small, and with it the state of the schedule.

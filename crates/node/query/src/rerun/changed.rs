@@ -115,7 +115,8 @@ fn removed(name: &str, params: &[(String, String)]) -> TaskSpec {
     task
 }
 
-fn is_removed(task: &TaskSpec) -> bool {
+/// Whether a task only fills the position of one that its job no longer has.
+pub fn is_removed(task: &TaskSpec) -> bool {
     task.command == REMOVED
 }
 

@@ -9,6 +9,7 @@ mod past;
 
 use std::sync::Arc;
 
+pub use changed::is_removed;
 use history::History;
 use model::{ItemList, JobGraph, JobSpec, RangeSet, Refused, TaskPosition, TaskState, Topology};
 pub(crate) use past::{FinalStates, Past};

@@ -30,7 +30,7 @@ pub use days::Days;
 pub use downstream::Downstream;
 pub use marks::Marks;
 pub use moved::{passed_ticks, postponed_ticks};
-pub use repeats::{check_rerun, is_for_another_day, stale_origin};
+pub use repeats::{check_rerun, is_built_on, is_for_another_day, stale_origin};
 pub use restate::{Restated, restated_ticks};
 pub(crate) use waits::AWAITED_MAX;
 pub use waits::{Awaited, Wait, waits};

@@ -4,7 +4,7 @@ use history::History;
 use model::{Hinted, JobId, JobSpec, Moment, Refused, RunId, TickResult, TickState, instant};
 use state_machine::Schedule;
 
-use super::{Ticks, moment};
+use super::{Tick, Ticks, moment};
 use crate::jobs::FoundJob;
 use crate::view::View;
 
@@ -53,6 +53,18 @@ pub fn check_rerun(
             refuse(why, &stale_origin(view, &found, position), "--unfinished --downstream")
         }
     }
+}
+
+/// Whether a run is of a tick that has succeeded, and other ticks wait for its job. Repeating it makes those stale.
+pub fn is_built_on(view: &View, history: &History, job: &JobSpec) -> bool {
+    let Some((found, position)) = schedule_of(view, job) else { return false };
+    let at_ms = job.source.as_ref().map_or(0, |source| source.tick_ms);
+    if at_ms == 0 || view.state.jobs().waiting_for(&found.id).next().is_none() {
+        return false;
+    }
+    let Ok(ticks) = Ticks::new(view, history, &found, position) else { return false };
+    let has_succeeded = |tick: &Tick| tick.state == TickState::Succeeded;
+    !ticks.states.is_manual(at_ms) && ticks.list(at_ms..=at_ms, 1).iter().any(has_succeeded)
 }
 
 /// Whether the job of a rerun has been given another date than that of its tick.

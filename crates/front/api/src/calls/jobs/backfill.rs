@@ -18,6 +18,16 @@ impl Service {
         caller: &Caller,
         request: BackfillScheduleRequest,
     ) -> Result<BackfillScheduleResponse, Refused> {
+        self.backfill_unless_since(caller, request, None).await
+    }
+
+    /// The same without the ticks that a backfill has started since then, for a request that may be a repetition.
+    pub(crate) async fn backfill_unless_since(
+        &self,
+        caller: &Caller,
+        request: BackfillScheduleRequest,
+        unless_since_ms: Option<u64>,
+    ) -> Result<BackfillScheduleResponse, Refused> {
         let BackfillScheduleRequest { missed, failed, unfinished, parallel, dry_run, .. } = request;
         if parallel > model::definition::limits::BACKFILL_PARALLEL_MAX {
             return Err(invalid("parallel: must be at most 100"));
@@ -32,7 +42,8 @@ impl Service {
         let schedules = handle.schedules();
 
         if request.cancel && dry_run {
-            return Ok(BackfillScheduleResponse::default());
+            let planned = schedules.plan_cancel(&found, position, because).await?;
+            return Ok(cancel_response(found.label(position), planned));
         }
         if request.cancel {
             let canceled = schedules.cancel_backfill(&found, position, because).await?;
@@ -44,6 +55,7 @@ impl Service {
             wanted: Wanted { missed, failed, unfinished },
             params: &request.params,
             has_downstream: request.downstream,
+            unless_since_ms,
         };
         let plan = schedules.plan_backfill(&found, position, scope).await?;
         check_downstream(caller, &plan.downstream)?;

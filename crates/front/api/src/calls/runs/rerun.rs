@@ -73,6 +73,18 @@ impl Service {
         Ok(submit_response(submitted))
     }
 
+    /// The job that a rerun of `id` with `latest` would have.
+    pub(crate) async fn latest_instance(
+        &self,
+        caller: &Caller,
+        id: &str,
+    ) -> Result<JobSpec, Refused> {
+        caller.require_role(Role::Submitter, "rerun a run")?;
+        let old = self.handle.runs().job_spec(id).await?;
+        caller.require_run_of(&old, "rerun another user's run")?;
+        self.other_instance(caller, &old, true, Vec::new()).await
+    }
+
     /// A job that the caller has sent, for the owner of the old run.
     async fn sent_job(
         &self,

@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use super::*;
-use crate::jobs::days::with_waiting_report;
-use crate::jobs::{apply, line};
+use crate::jobs::days::{backfilled, until_idle, with_waiting_report};
+use crate::jobs::{apply, line, read, write};
 use crate::node::{Home, until};
 
 /// The commands that change no run, schedule or node, by their first words.
@@ -84,6 +84,111 @@ finally: [{name: clean, script: 'true'}]";
     assert_eq!(reach("", "cancel"), Value::Null);
     assert_eq!(reach("select=first%5B5%5D", "rerun"), 3);
     assert_eq!(reach("", "rerun"), 42);
+}
+
+#[test]
+fn a_cancel_names_what_else_it_ends() {
+    let node = Home::new().up();
+    let file = format!(
+        "tasks:
+- name: parent
+  children: true
+  script: '{} run -d --not-before 1h -- true; sleep 600'
+- {{name: second, script: 'true', needs: [parent]}}
+- {{name: third, script: 'true', needs: [second]}}
+- {{name: anyway, approval: true, needs: [parent], rule: all_done}}
+finally: [{{name: clean, script: 'true'}}]",
+        env!("CARGO_BIN_EXE_windlass")
+    );
+    let (status, submitted) = post(&node, "runs", &file);
+    assert_eq!(status, 201, "{submitted}");
+    until(|| (call(node.api(), &node.token(), "/v1/runs/2", None).0 == 200).then_some(()));
+    for after in ["1", "3", "1:all_done", "2"] {
+        windlass(&node, &format!("run -d --after {after}"), "true");
+    }
+
+    let ended = |select: &str| {
+        get(&node, &format!("runs/1/actions?consequences=true{select}"))["consequences"].take()
+    };
+    let expected = |child_count: u64, tasks: &[&str], runs: &[u64]| {
+        json!({ "child_count": child_count, "tasks": tasks, "task_count": tasks.len(),
+            "runs": runs, "run_count": runs.len() })
+    };
+    assert_eq!(ended(""), expected(1, &[], &[3, 4, 6]));
+    assert_eq!(ended("&select=parent"), expected(1, &["second", "third"], &[3, 4, 6]));
+    assert_eq!(ended("&select=second"), expected(0, &["third"], &[3, 4]));
+
+    windlass(&node, "cancel 1", "");
+    let states = ["2", "3", "4", "5", "6"].map(|run| {
+        node.windlass(&["wait", run]);
+        get(&node, &format!("runs/{run}"))["run"]["state"].take()
+    });
+    assert_eq!(states, ["canceled", "failed", "failed", "succeeded", "failed"]);
+}
+
+#[test]
+fn a_rerun_is_counted_in_the_chosen_version() {
+    let node = Home::new().up();
+    let job = |tasks: &str| format!("{{name: grow, tasks: [{tasks}]}}");
+    let kept = "{name: kept, script: 'true', array: 1-3}";
+    apply(
+        &node,
+        &job(&format!("{{name: gone, script: 'true'}}, {{name: lost, script: 'true'}}, {kept}")),
+    );
+    windlass(&node, "run grow", "");
+    apply(&node, &job(&format!("{kept}, {{name: new, script: 'true', array: 1-10}}")));
+
+    let count = |query: &str| get(&node, &format!("runs/1/actions?{query}"))["rerun"].take();
+    assert_eq!([count(""), count("latest=true")], [5, 13]);
+    assert_eq!([count("select=kept"), count("select=kept&latest=true")], [3, 13]);
+}
+
+#[test]
+fn a_repeated_backfill_runs_no_tick_again() {
+    let node = backfilled();
+    write(&node, "bad", "2026-03-02");
+    let request = |query: &str, from: &str, to: &str| {
+        let body = json!({ "from": from, "to": to, "local": true }).to_string();
+        post(&node, &format!("schedules/daily/backfill?{query}"), &body)
+    };
+    request("", "2026-03-01", "2026-03-02");
+    until_idle(&node);
+
+    let ledger = get(&node, "schedules/daily/ticks?limit=2");
+    let again = format!("unless_since={}", ledger["ticks"][1]["decided_at"].as_str().unwrap());
+    let (status, answer) = request(&again, "2026-03-01", "2026-03-03");
+    assert_eq!((status, &answer["left_out"]), (200, &json!(2)), "{answer}");
+    until_idle(&node);
+    assert_eq!(read(&node, "days"), "2026-03-01 eu\n2026-03-02 eu\n2026-03-03 eu\n");
+
+    let (status, answer) = request("", "2026-03-03", "2026-03-01");
+    assert!(status == 422 && answer.to_string().contains("must not be before"), "{answer}");
+}
+
+#[test]
+fn actions_on_ticks_tell_what_they_do_downstream() {
+    let node = with_waiting_report();
+    let warnings = |run: u64| get(&node, &format!("runs/{run}/actions"))["rerun_warnings"].take();
+    assert!(warnings(1)[0].as_str().unwrap().contains("will be stale"));
+    assert_eq!([warnings(2), warnings(5)], [Value::Null, Value::Null]);
+
+    let archive = "name: archive
+schedule: {cron: '55 23 * 3 *', zone: America/Los_Angeles, until: 2026-04-01, wait_for: [report]}
+tasks: [{script: 'true'}]";
+    apply(&node, archive);
+    let day = "schedules/archive/states?from=2026-03-02&to=2026-03-02&obstacles=true";
+    let missing = get(&node, day)["ticks"][0].take();
+    assert_eq!([&missing["state"], &missing["awaited"][0]["schedule"]], ["missing", "report"]);
+
+    windlass(&node, "schedule backfill archive --from 2026-03-02 --to 2026-03-02", "");
+    let cancel = |dry_run: bool| {
+        let body = json!({ "cancel": true, "dry_run": dry_run }).to_string();
+        post(&node, "schedules/report/backfill", &body).1
+    };
+    let planned = cancel(true);
+    assert_eq!(planned["dropped"], 2, "{planned}");
+    assert_eq!(planned["downstream"][0]["schedule"], "archive", "{planned}");
+    assert_eq!(planned, cancel(false));
 }
 
 #[test]
