@@ -50,9 +50,20 @@ export const get = async (parts, query) =>
   (await request(parts, query, { signal: AbortSignal.timeout(TIMEOUT_MS) })).json();
 
 /** Sends an object as JSON, or a text as a job file. With the same `key`, it is done only once. */
-export async function post(parts, body = {}, { query, key } = {}) {
+export const post = async (...args) => (await send(...args)).json();
+
+/** The same, and returns `{ answer, warnings }` with the warnings about a job file, which arrive in a header. */
+export async function postFile(...args) {
+  const response = await send(...args);
+  const unescaped = (_, code, other) => (code ? String.fromCodePoint(Number.parseInt(code, 16)) : other);
+  const header = response.headers.get("windlass-warning")?.replace(/\\u\{(\w+)\}|\\(['"\\])/g, unescaped);
+  // The browser joins them with commas. Each ends with its place in the file.
+  return { answer: await response.json(), warnings: header?.split(/(?<=column \d+\)), /) ?? [] };
+}
+
+function send(parts, body = {}, { query, key } = {}) {
   const isFile = typeof body === "string";
-  const response = await request(parts, query, {
+  return request(parts, query, {
     method: "POST",
     headers: {
       "content-type": isFile ? "application/yaml" : "application/json",
@@ -60,7 +71,6 @@ export async function post(parts, body = {}, { query, key } = {}) {
     },
     body: isFile ? body : JSON.stringify(body),
   });
-  return response.json();
 }
 
 /** The time by the clock of the node, to the second. That of the browser may be wrong. */

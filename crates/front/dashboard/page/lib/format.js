@@ -76,6 +76,9 @@ export function parseInstant(text) {
 /** A time in the zone of its schedule. */
 export const local = (text) => text.slice(0, 19).replace("T", " ").replace(/:00$/, "");
 
+/** The same for an instant. */
+export const timeIn = (zone, instant) => local(new Date(instant).toLocaleString("sv", { timeZone: zone }));
+
 /** What sets a run apart from the others of its job. It may be empty. */
 export const occasion = ({ tick, params = {} }) =>
   printable(

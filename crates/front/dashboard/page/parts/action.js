@@ -1,6 +1,6 @@
 // A button that changes something, after a dialog that says what.
 
-import { noteChange } from "../lib/api.js";
+import { nodeTime, noteChange } from "../lib/api.js";
 import { html, useLayoutEffect, useRef, useState } from "../vendor/preact.js";
 import { Failure, Field } from "./basics.js";
 
@@ -29,6 +29,19 @@ export function useSending(send) {
     noteChange();
   }
   return { ...state, onSubmit };
+}
+
+/**
+ * Returns a function from the key of a request to its `unless_since`: `null` at first, and for a repetition the
+ * time at which it was first sent. With that, a request whose answer was lost starts no tick twice.
+ */
+export function useFirstSent() {
+  const sent = useRef({});
+  return async (key) => {
+    if (sent.current.key === key) return sent.current.at;
+    sent.current = { key, at: await nodeTime() };
+    return null;
+  };
 }
 
 /**

@@ -37,6 +37,9 @@ export const Message = ({ text }) =>
     .split(/`([^`]*)`/)
     .map((part, at) => (at % 2 ? html`<code>${part}</code>` : part));
 
+export const Warnings = ({ texts = [] }) =>
+  texts.map((text) => html`<p class="notice"><${Message} text=${text} /></p>`);
+
 export function Failure({ error }) {
   if (!error) return null;
   const isSilence = error instanceof TypeError || error.name === "TimeoutError";

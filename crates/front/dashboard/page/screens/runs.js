@@ -85,7 +85,7 @@ function Bulk({ runs, onDone }) {
   const ids = (chosen) => html`<p>${chosen.map(({ run }) => run).join(", ")}</p>`;
   const [toCancel, toRerun] = [`Cancel ${count(active.length, "run")}`, `Rerun ${count(ended.length, "run")}`];
   return html`
-    ${active.length > 0 && html`<${Action} label=${toCancel} title=${`${toCancel}?`} send=${cancel} isHarmful>${ids(active)}<//>`}
+    ${active.length > 0 && html`<${Action} label=${toCancel} title=${`${toCancel}?`} send=${cancel} isHarmful>${ids(active)}<p>Their child runs end too, and runs that need their success fail.</p><//>`}
     ${ended.length > 0 && html`<${Action} label=${toRerun} title=${`${toRerun}?`} send=${rerun} hasReason=${false}>${ids(ended)}<//>`}`;
 }
 
@@ -103,7 +103,10 @@ function List({ page, chosen, setChosen, isFlat }) {
     return [{ run, depth, below }, ...(open.has(key) ? folded.flatMap((node) => rowsOf(node, depth + 1)) : [])];
   };
   const rows = isFlat ? page.entries.map((run) => ({ run })) : fold(page.entries).flatMap((node) => rowsOf(node, 0));
-  const own = rows.filter(({ run }) => mayChange(run.owner)).map(({ run }) => run.run);
+  // Folded child runs follow their parent: its cancel ends them, and its rerun submits them again.
+  const [listed, shown] = [new Set(page.entries.map(({ run }) => run)), new Set(rows.map(({ run }) => run.run))];
+  const isFoldedChild = (run) => !shown.has(run) && listed.has(origins.get(run)?.parent);
+  const own = page.entries.filter(({ run, owner }) => mayChange(owner) && !isFoldedChild(run)).map(({ run }) => run);
   const all = html`<label><span class="unseen">Select all</span><input type="checkbox"
     checked=${own.length > 0 && own.every((run) => chosen.has(run))}
     onChange=${({ target }) => setChosen(new Set(target.checked ? own : []))} /></label>`;

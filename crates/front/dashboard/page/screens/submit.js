@@ -1,12 +1,12 @@
 // Submits a command or a job file, with its plan beside it. Nothing of a job is taken from the address.
 
-import { post } from "../lib/api.js";
+import { Problem, post, postFile } from "../lib/api.js";
 import { count } from "../lib/format.js";
 import { useLive, useSettled } from "../lib/live.js";
 import { login } from "../lib/login.js";
 import { go, link } from "../lib/route.js";
 import { useSending, withLabels } from "../parts/action.js";
-import { Code, Empty, Failure, Field, Heading, Loaded, Section, State, Tabs, Time } from "../parts/basics.js";
+import { Code, Empty, Failure, Field, Heading, Loaded, Section, State, Tabs, Time, Warnings } from "../parts/basics.js";
 import { html, useState } from "../vendor/preact.js";
 
 const EXAMPLE = `name: nightly
@@ -47,17 +47,31 @@ function fileOf({ script, name, array, cpus, gpus, memory, timeout, retries, ima
   return script?.trim() ? JSON.stringify({ ...given({ name }), tasks: [task] }) : "";
 }
 
+/** What `windlass plan` says of a file. */
+async function planRegistration(file) {
+  const { answer, warnings } = await postFile(["jobs"], file, { query: { dry_run: true } });
+  const [job] = answer.jobs;
+  const paused = (job.paused ?? []).map(({ id }) => `the schedule \`${id}\` stays paused`);
+  return { job, warnings: [...warnings, ...(job.warnings ?? []), ...paused] };
+}
+
+/** Registers a file only if its warnings are among those `shown`, which they are not right after a change. */
+async function register(file, shown = []) {
+  const { warnings } = await planRegistration(file);
+  if (warnings.some((text) => !shown.includes(text))) {
+    throw new Problem(409, { detail: "Nothing was registered yet. Read the warnings, and press Register again." });
+  }
+  return (await post(["jobs"], file)).jobs[0].name;
+}
+
 /** A file may be fit to be registered, although it cannot run once. */
 async function plan(file, isFile) {
   if (!file.trim()) return null;
   if (!isFile) return post(["plan"], file).catch(inForm);
-  const [once, applied] = await Promise.allSettled([
-    post(["plan"], file),
-    post(["jobs"], file, { query: { dry_run: true } }),
-  ]);
-  const job = applied.value?.jobs[0];
+  const [once, applied] = await Promise.allSettled([post(["plan"], file), planRegistration(file)]);
+  const { job, warnings } = applied.value ?? {};
   if (!job && once.reason) throw once.reason;
-  return { tasks: once.value?.tasks ?? [], refusal: once.reason, job };
+  return { tasks: once.value?.tasks ?? [], refusal: once.reason, job, warnings };
 }
 
 function place({ task, free, busy, nodes, unenforced }) {
@@ -111,7 +125,7 @@ function Form({ isFile }) {
   const file = useSettled(typed);
   const live = useLive(() => plan(file, isFile), [file]);
   const { onSubmit, error, isBusy } = useSending(async (values, key) => {
-    if (values.register) go(["jobs", (await post(["jobs"], textOf(values))).jobs[0].name]);
+    if (values.register) go(["jobs", await register(textOf(values), live.data?.warnings)]);
     else go(["runs", (await post(["runs"], textOf(values), { key }).catch(isFile ? undefined : inForm)).run]);
   });
   function onInput({ currentTarget }) {
@@ -121,6 +135,7 @@ function Form({ isFile }) {
   return html`<div class="columns even">
     <form onSubmit=${onSubmit} onInput=${onInput}>
       <${isFile ? FileFields : CommandFields} draft=${draft} />
+      ${live.data?.warnings?.length > 0 && html`<p>If it is registered:</p><${Warnings} texts=${live.data.warnings} />`}
       <${Failure} error=${error} />
       <div class="actions">
         <button class="primary" aria-disabled=${isBusy}>${isFile ? "Run once" : "Run"}</button>

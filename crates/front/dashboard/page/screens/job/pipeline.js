@@ -4,18 +4,26 @@ import { get } from "../../lib/api.js";
 import { count, words } from "../../lib/format.js";
 import { useLive } from "../../lib/live.js";
 import { link, linkWith } from "../../lib/route.js";
-import { Empty, Loaded, State } from "../../parts/basics.js";
+import { Empty, Loaded } from "../../parts/basics.js";
 import { colorOf } from "../../parts/ticks.js";
 import { html, useLayoutEffect, useRef } from "../../vendor/preact.js";
 import { Tick } from "./tick.js";
 
 /** Color is not all that tells the states apart. */
 const SIGNS = { failed: "✕", missing: "?", stale: "!", waiting: "…", running: "▸", marked: "✓", skipped: "–" };
+const MEANINGS = {
+  missing: "missing: it has not run",
+  stale: "stale: its input has run again",
+  marked: "marked as done",
+};
+
+const key = (state) =>
+  html`<span><i class="day" aria-hidden="true" data-state=${state} data-sign=${SIGNS[state]} />${MEANINGS[state] ?? words(state)}</span>`;
 
 function Cell({ day, tick, ticks, query }) {
   const [state, { schedule, at }] = [colorOf(tick), tick];
   const name = `${schedule} for ${day}: ${words(state)}${ticks > 1 ? `, among ${count(ticks, "tick")}` : ""}`;
-  return html`<a href=${linkWith({ schedule, tick: at })} data-state=${state} aria-label=${name} title=${name}
+  return html`<a class="day" href=${linkWith({ schedule, tick: at })} data-state=${state} aria-label=${name} title=${name}
     aria-current=${schedule === query.schedule && at === query.tick && "true"} data-sign=${SIGNS[state]} />`;
 }
 
@@ -33,7 +41,7 @@ function Days({ days, schedules, query }) {
         <tbody>${schedules.map(row)}</tbody>
       </table>
     </div>
-    <p class="toolbar">${[...states].sort().map((state) => html`<${State} state=${state} />`)}</p>`;
+    <p class="toolbar keys">${[...states].sort().map(key)}</p>`;
 }
 
 export default function Pipeline({ id, query }) {

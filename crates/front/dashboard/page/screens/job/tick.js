@@ -1,7 +1,7 @@
 // One tick of a job: its state, its runs, the tick that holds it up, and ways to repair both.
 
 import { get, post } from "../../lib/api.js";
-import { local, time } from "../../lib/format.js";
+import { local, timeIn } from "../../lib/format.js";
 import { useLive } from "../../lib/live.js";
 import { mayChange } from "../../lib/login.js";
 import { link } from "../../lib/route.js";
@@ -15,9 +15,10 @@ import { html } from "../../vendor/preact.js";
 /** The longest chain of waiting ticks that is followed. */
 const CHAIN_MAX = 20;
 
-const find = async ({ schedule, at }) => (await get(["schedules", schedule, "states"], { from: at, to: at })).ticks[0];
+const find = async ({ schedule, at }) =>
+  (await get(["schedules", schedule, "states"], { from: at, to: at, obstacles: true })).ticks[0];
 
-/** The first tick upstream that does not wait itself. The node lists those first that need a person. */
+/** The first tick upstream that does not wait itself, and would not. The node lists those first that need a person. */
 async function causeOf(tick) {
   let cause;
   for (let links = 0; links < CHAIN_MAX; links++) {
@@ -30,13 +31,13 @@ async function causeOf(tick) {
 }
 
 /** Beside a tick of another job, the buttons name their own. */
-function Actions({ tick: { schedule, at, state, local: time }, isNamed }) {
+function Actions({ tick: { schedule, at, state, awaited, local: time }, isNamed }) {
   const { data } = useLive(() => get(["jobs", schedule.split(":")[0]]), [schedule]);
   if (["succeeded", "running"].includes(state) || !data || !mayChange(data.job.owner)) return null;
   const which = `${schedule} of ${local(time)}`;
   const backfill = (label, title, downstream) =>
     html`<${Backfill} label=${label} title=${title} id=${schedule} params=${Object.keys(data.definition.params ?? {})}
-      ticksOf=${() => ({ from: at, to: at, unfinished: true, downstream })} />`;
+      wouldWait=${awaited.length > 0} ticksOf=${() => ({ from: at, to: at, unfinished: true, downstream })} />`;
   const mark = ({ reason }) => post(["schedules", schedule, "mark"], { from: at, reason });
   const mayRun = state !== "waiting";
   return html`<div class="actions">
@@ -68,13 +69,13 @@ function Runs({ tick, runs }) {
   return own.length ? html`<${RunTable} rows=${own} />` : html`<${Empty}>None of the runs shown is for this tick.<//>`;
 }
 
-function Details({ tick, cause, runs }) {
+function Details({ tick, cause, zone, runs }) {
   const day = tick.local.slice(0, 10);
   const facts = {
     Schedule: !runs && html`<a href=${tickLink(tick)}>${tick.schedule}</a>`,
     State: stateOf(tick),
     Run: !runs && tick.run && html`<${RunLink} run=${tick.run} />`,
-    Period: tick.period_start && `${time(tick.period_start)} to ${time(tick.period_end)}`,
+    Period: tick.period_start && `${timeIn(zone, tick.period_start)} to ${timeIn(zone, tick.period_end)} in ${zone}`,
     Ledger: html`<a href=${link(["schedules", tick.schedule], { day })}>${day}</a>`,
     Why: tick.why && html`<${Wait} tick=${tick} />`,
   };
@@ -88,8 +89,8 @@ function Details({ tick, cause, runs }) {
 /** `runs` are those of the grid, if there is one. The tick is loaded by itself, since it may be older than all of them. */
 export function Tick({ schedule, at, runs }) {
   async function load() {
-    const tick = await find({ schedule, at });
-    return { tick, cause: await causeOf(tick) };
+    const [tick, { zone }] = await Promise.all([find({ schedule, at }), get(["preview"], { schedule, limit: 1 })]);
+    return { tick, zone, cause: await causeOf(tick) };
   }
   return html`<${Loaded} live=${useLive(load, [schedule, at])}>
     ${(found) => (found.tick ? html`<${Details} ...${found} runs=${runs} />` : html`<${Empty}>There is no such tick.<//>`)}

@@ -6,41 +6,62 @@ import { useLive } from "../../lib/live.js";
 import { go } from "../../lib/route.js";
 import { allTasks } from "../../lib/tasks.js";
 import { Action } from "../../parts/action.js";
-import { Failure, Field, Loaded } from "../../parts/basics.js";
+import { Failure, Field, Loaded, Warnings } from "../../parts/basics.js";
 import { changedParams, ParamField } from "../../parts/params.js";
 import { html, useRef, useState } from "../../vendor/preact.js";
 
 const useActions = (run, query, options) => useLive(() => get(["runs", run, "actions"], query), [run, query], options);
 const elements = (number) => html`<b>${count(number ?? 0, "element")}</b>`;
 
-/** The choice of the version, if the job has been changed since. */
-function Version({ job, source }) {
-  const { data } = useLive(() => get(["jobs", jobId(job)]), []);
-  if (!(data?.version > source.version)) return null;
+/** The latest version of the job of a run, if that has been changed since. */
+function useNewer(job, source) {
+  const { data } = useLive(async () => source && get(["jobs", jobId(job)]), []);
+  return data?.version > source?.version ? data : undefined;
+}
+
+function Version({ job, source, newer, latest, onChange }) {
   const choices = [
-    ["true", `${data.version}, the latest`],
+    ["true", `${newer.version}, the latest`],
     ["", `${source.version}, as in this run`],
   ];
-  return html`<${Field} label="Version" name="latest" choices=${choices} defaultValue="" wide
+  return html`<${Field} label="Version" name="latest" choices=${choices} value=${latest ? "true" : ""} wide onChange=${onChange}
     hint=${`${jobId(job)} has a newer version than this run had.`} />`;
 }
 
+const taskNames = (job) => allTasks(job).map(({ name = "main" }) => name);
+
+/** The first of `total` names. */
+const some = (names, total) => `${names.join(", ")}${total > names.length ? ` and ${total - names.length} more` : ""}`;
+
 /** What a rerun repeats, where it begins in a graph, and the parameters, whose old values it leaves in `params`. */
 function RerunFields({ detail: { run, job, source }, text, part, params }) {
-  const [start, setStart] = useState("");
-  const { data, error } = useActions(run.run, { select: start, ...part }, { isFinal: () => true });
+  const [chosen, setChosen] = useState("");
+  const [latest, setLatest] = useState(false);
+  const newer = useNewer(job, source);
+  const version = latest && newer;
+
+  // A rerun can start only at a task that the run had. Those that a version adds run in any case.
+  const old = new Set(taskNames(job));
+  const names = version ? taskNames(version.definition) : [...old];
+  const [kept, added] = [names.filter((name) => old.has(name)), names.filter((name) => !old.has(name))];
+  const start = kept.includes(chosen) ? chosen : "";
+  const starts = [["", "the beginning"], ...kept.slice(0, 2500).map((name) => [name, name])];
+
+  const { data, error } = useActions(run.run, { select: start, ...part, latest }, { isFinal: () => true });
   params.current = data?.params ?? params.current;
-  const names = allTasks(job).map(({ name }) => [name, name]);
-  return html`<p role="status">A new run repeats ${text}${data && html`: ${elements(data.rerun)}`}.</p>
+  const reach = data && html`${version && ` with version ${version.version}`}: ${elements(data.rerun)}`;
+  return html`<p role="status">A new run repeats ${text}${reach}.</p>
+    ${added.length > 0 && html`<p>New tasks run in any case: ${some(added.slice(0, 20), added.length)}.</p>`}
     <${Failure} error=${error} />
+    <${Warnings} texts=${data?.rerun_warnings} />
     ${
       !part &&
       names.length > 1 &&
-      html`<${Field} label="Start at" name="select" choices=${[["", "the beginning"], ...names.slice(0, 2500)]} wide
-        value=${start} onChange=${({ target }) => setStart(target.value)} hint="That task is repeated, with all that depends on it." />`
+      html`<${Field} label="Start at" name="select" choices=${starts} wide
+        value=${start} onChange=${({ target }) => setChosen(target.value)} hint="That task is repeated, with all that depends on it." />`
     }
     ${Object.entries(params.current).map(([name, value]) => html`<${ParamField} key=${name} name=${name} value=${value} />`)}
-    ${source && html`<${Version} job=${job} source=${source} />`}`;
+    ${newer && html`<${Version} ...${{ job, source, newer, latest }} onChange=${({ target }) => setLatest(Boolean(target.value))} />`}`;
 }
 
 /** `part` has the fields of the request that narrow it. */
@@ -76,8 +97,16 @@ function Keep({ detail: { run, kept }, onKeep }) {
   return html`<${Action} label=${label} title=${title} send=${send} isHarmful=${Boolean(kept)}><p>${text}</p><//>`;
 }
 
-const CanceledOfRun = ({ run }) =>
-  html`<${Loaded} live=${useActions(run)}>${({ cancel }) => html`<p>This ends the whole run: ${elements(cancel)}.</p>`}<//>`;
+const Consequences = ({ child_count, task_count, tasks, run_count, runs }) => html`
+  ${child_count > 0 && html`<p>It also cancels <b>${count(child_count, "child run")}</b>.</p>`}
+  ${task_count > 0 && html`<p><b>${count(task_count, "dependent task")}</b> will not run, or only in part: ${some(tasks, task_count)}.</p>`}
+  ${run_count > 0 && html`<p><b>${count(run_count, "waiting run")}</b> will not run, or only in part: ${some(runs, run_count)}.</p>`}`;
+
+/** What a cancel of the run, or of its part `select`, ends. */
+const Canceled = ({ run, select }) => html`<${Loaded} live=${useActions(run, { select, consequences: true })}>
+  ${({ cancel, consequences }) => html`<p>This ends ${!select && "the whole run: "}${elements(cancel)}.</p>
+    ${consequences && html`<${Consequences} ...${consequences} />`}`}
+<//>`;
 
 function Changes({ detail: { run, job }, select, isElement }) {
   const { data: reach = {} } = useActions(run.run, { select });
@@ -112,7 +141,7 @@ function Changes({ detail: { run, job }, select, isElement }) {
         "cancel",
         isElement ? "Cancel element" : "Cancel task",
         `Cancel ${select}?`,
-        html`<p>This ends ${elements(reach.cancel)}.</p>`,
+        html`<${Canceled} run=${run.run} select=${select} />`,
         {
           isHarmful: true,
           send: change("cancel", { select }),
@@ -133,6 +162,6 @@ export function Actions({ detail, task, index, isAsItIs, onKeep }) {
   }
   return html`${!isAsItIs && html`<${Changes} detail=${detail} select=${select} isElement=${Boolean(index)} />`}
     <${Action} label="Cancel run" title=${`Cancel run ${run}?`} isHarmful send=${(values) => post(["runs", run, "cancel"], values)}>
-      <${CanceledOfRun} run=${run} />
+      <${Canceled} run=${run} />
     <//>`;
 }

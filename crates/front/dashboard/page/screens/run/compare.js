@@ -19,21 +19,28 @@ const between = (from, to) => (to ? Date.parse(to) : Date.now()) - Date.parse(fr
 async function withTasks(detail) {
   const { tasks, inherited } = await get(["runs", detail.run.run, "timeline"]);
   const entry = ({ task, spans }) => {
-    const nodes = [...new Set(spans.map(({ node }) => node ?? "several"))];
-    return [task, { state: spans.at(-1).state, nodes, ms: between(spans[0].started_at, spans.at(-1).ended_at) }];
+    const nodes = [...new Set(spans.map(({ node }) => node).filter(Boolean))];
+    // A span of attempts on several nodes names none.
+    const isSpread = spans.some(({ node }) => !node);
+    return [
+      task,
+      { state: spans.at(-1).state, nodes, isSpread, ms: between(spans[0].started_at, spans.at(-1).ended_at) },
+    ];
   };
   return { ...detail, tasks: new Map(tasks.map(entry)), inherited: new Map(Object.entries(inherited)) };
 }
 
 function factsOf({ run, job, source, tasks }) {
   const nodes = [...new Set([...tasks.values()].flatMap((task) => task.nodes))].sort();
+  const named = nodes.length > 12 ? count(nodes.length, "node") : nodes.join(", ");
+  const spread = [...tasks.values()].filter((task) => task.isSpread).length;
   return new Map([
     ["State", stateOfRun(run)],
     ["Submitted", time(run.submitted_at)],
     ["Took", run.started_at && duration(between(run.started_at, run.ended_at))],
     ["Owner", run.owner],
     ["Version", source?.version],
-    ["Nodes", nodes.length > 12 ? count(nodes.length, "node") : nodes.join(", ")],
+    ["Nodes", [named, spread && `${count(spread, "task")} ran on more than one node`].filter(Boolean).join("; ")],
     ...Object.entries(parameters(job)).map(([name, value]) => [`Parameter ${name}`, value]),
   ]);
 }
@@ -76,8 +83,8 @@ function Both({ sides }) {
       if (!tasks.has(task) && inherited.has(task))
         return html`<span class="muted">inherited from run <${RunLink} run=${inherited.get(task)} /></span>`;
       if (!tasks.has(task)) return html`<span class="muted">did not run</span>`;
-      const { state, nodes, ms } = tasks.get(task);
-      return html`<a href=${link(["runs", run.run, "tasks", task])} title=${state}><${State} state=${state} text=${duration(ms)} /></a> <small>${state !== "succeeded" && `${state} `}on ${nodes.join(", ")}</small>`;
+      const { state, nodes, isSpread, ms } = tasks.get(task);
+      return html`<a href=${link(["runs", run.run, "tasks", task])} title=${state}><${State} state=${state} text=${duration(ms)} /></a> <small>${state !== "succeeded" && `${state} `}on ${isSpread ? "more than one node" : nodes.join(", ")}</small>`;
     };
   const signed = (task) =>
     !Number.isNaN(change(task)) && `${change(task) < 0 ? "−" : "+"}${duration(Math.abs(change(task)))}`;

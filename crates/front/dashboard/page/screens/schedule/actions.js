@@ -1,10 +1,12 @@
 // What can be done with a schedule.
 
-import { nodeTime, Problem, post } from "../../lib/api.js";
-import { Action } from "../../parts/action.js";
+import { Problem, post } from "../../lib/api.js";
+import { count } from "../../lib/format.js";
+import { useLive } from "../../lib/live.js";
+import { Action, useFirstSent } from "../../parts/action.js";
 import { Backfill } from "../../parts/backfill.js";
-import { Field } from "../../parts/basics.js";
-import { html, useRef } from "../../vendor/preact.js";
+import { Field, Loaded } from "../../parts/basics.js";
+import { html } from "../../vendor/preact.js";
 
 const WHICH = [
   ["", "all"],
@@ -23,12 +25,10 @@ const OVERLAP = [
   ["yes", "run beside it"],
 ];
 
-/** A request whose answer was lost is repeated with the time at which it was first sent, so it starts one tick. */
 function RunNow({ id }) {
-  const sent = useRef({});
+  const firstSent = useFirstSent();
   async function send({ force, reason }, key) {
-    const unless_since = sent.current.key === key ? sent.current.at : null;
-    if (!unless_since) sent.current = { key, at: await nodeTime() };
+    const unless_since = await firstSent(key);
     const { tick } = await post(["schedules", id, "run"], { force: Boolean(force), reason, unless_since });
     if (tick && tick.outcome !== "ran") {
       const detail = `The tick did not run: ${[tick.outcome, tick.reason].filter(Boolean).join(", ")}.`;
@@ -37,6 +37,18 @@ function RunNow({ id }) {
   }
   return html`<${Action} label="Run now" title=${`Run ${id} now?`} send=${send}>
     <${Field} label="If another run has not ended" name="force" choices=${OVERLAP} wide />
+  <//>`;
+}
+
+function Dropped({ id }) {
+  const live = useLive(() => post(["schedules", id, "backfill"], { cancel: true, dry_run: true }), [id]);
+  const part = ({ schedule, ticks }) => `${count(ticks.length, "tick")} of ${schedule}`;
+  return html`<${Loaded} live=${live}>
+    ${({
+      dropped,
+      downstream = [],
+    }) => html`<p>This drops <b>${count(dropped, "tick")}</b> of ${id}. Runs that have started go on.</p>
+      ${downstream.length > 0 && html`<p>It also drops the backfill ticks that wait for those: ${downstream.map(part).join(", ")}.</p>`}`}
   <//>`;
 }
 
@@ -60,7 +72,7 @@ export function Actions({ schedule: { id, zone, paused, backfill }, params, isAw
     <${Backfill} label="Backfill" title=${`Run past ticks of ${id}`} ...${{ id, params, ticksOf }}>${fields}<//>
     ${
       backfill > 0 &&
-      html`<${Action} label="Cancel backfill" title="Drop the ticks that have not started, also downstream?" isHarmful
-      send=${change("backfill", { cancel: true })} />`
+      html`<${Action} label="Cancel backfill" title=${`Cancel the backfill of ${id}?`} isHarmful
+      send=${change("backfill", { cancel: true })}><${Dropped} id=${id} /><//>`
     }`;
 }

@@ -6,11 +6,11 @@ use crate::jobs::days::with_waiting_report;
 use crate::jobs::{apply, read};
 use crate::node::Home;
 
-/// Makes the next answer to "Run now" get lost on its way.
-const LOSE_ANSWER: &str = "const real = fetch;
+/// Makes the next answer to "Run now" or to a backfill get lost on its way.
+pub(super) const LOSE_ANSWER: &str = "const real = fetch;
     window.fetch = async (url, options) => {
         const response = await real(url, options);
-        if (!url.endsWith('/run')) return response;
+        if (!/(run|backfill)$/.test(url) || options.body.includes('dry_run')) return response;
         window.fetch = real;
         throw new TypeError('lost');
     };";
@@ -34,7 +34,7 @@ pub(super) fn until_readable(browser: &Browser, text: &str) -> Result<()> {
 }
 
 /// Presses the last button of the dialog.
-fn submit(browser: &Browser) -> Result<()> {
+pub(super) fn submit(browser: &Browser) -> Result<()> {
     browser.until(
         "document.querySelector('dialog[open] .actions :last-child:not([aria-disabled=true])')",
     )?;
@@ -106,6 +106,19 @@ tasks: [{script: 'printf "%s in %s" "$PARAM_TEXT" "$PARAM_REGION"'}]"#;
     browser.until("location.hash === '#/runs/4'")?;
     windlass(&node, "wait 4", "");
     assert_eq!(windlass(&node, "logs 4", ""), "a\nb in us");
+
+    apply(&node, &job.replace("}]", ", name: main}, {name: more, script: 'true'}]"));
+    browser.click("Rerun all")?;
+    set(&browser, "latest", "true")?;
+    browser.until_shown("repeats run 4 with version 2: 2 elements.")?;
+    until_readable(&browser, "New tasks run in any case: more.")?;
+    go_back(&browser)?;
+
+    windlass(&node, "run -d --not-before 1h", "true");
+    windlass(&node, "run -d --after 5", "true");
+    browser.go(&at(&node, "runs/5"))?;
+    browser.click("Cancel run")?;
+    until_readable(&browser, "1 waiting run will not run, or only in part: 6.")?;
     assert_eq!(browser.errors()?, NO_ERRORS);
     Ok(())
 }
@@ -158,6 +171,10 @@ fn a_form_says_what_it_has_not_done_and_keeps_what_was_typed() -> Result<()> {
     browser.until("document.querySelector('[name=script]')?.value === 'echo kept'")?;
     browser.click("A job file")?;
     browser.until("document.querySelector('[name=file]')?.value === 'kept too'")?;
+    windlass(&node, "schedule pause slow", "");
+    set(&browser, "file", r#"{name: slow, tasks: [{command: [sh, -c, "a\r\nb"]}]}"#)?;
+    browser.until_shown("is not in the new version, so its pause ends")?;
+    until_readable(&browser, "has CR LF")?;
 
     browser.click("Tokens")?;
     browser.click("Create token")?;
@@ -182,6 +199,7 @@ fn a_waiting_day_of_a_pipeline_is_repaired_at_its_cause() -> Result<()> {
     browser.go(&at(&node, "jobs/report"))?;
     browser.click("daily of 2026-03-03 23:30")?;
     browser.until_shown("Tick 2026-03-03 23:30")?;
+    browser.until_shown(" in America/Los_Angeles")?;
     browser.click("Pipeline")?;
     browser.click("report for 2026-03-02: waiting")?;
     until_readable(&browser, "Mark daily as done")?;
@@ -191,6 +209,17 @@ fn a_waiting_day_of_a_pipeline_is_repaired_at_its_cause() -> Result<()> {
     submit_and_close(&browser)?;
     browser.click("report for 2026-03-02: succeeded")?;
     assert_eq!(read(&node, "days"), "2026-03-02 us\n");
+
+    browser.go(&at(&node, "schedules/report"))?;
+    browser.click("Cancel backfill")?;
+    until_readable(&browser, "This drops 1 tick of report.")?;
+    submit_and_close(&browser)?;
+    browser.go(&at(&node, "jobs/report/pipeline"))?;
+    browser.click("report for 2026-03-03: missing")?;
+    until_readable(&browser, "Mark daily as done")?;
+    browser.click("Run this tick")?;
+    browser.until_shown("1 tick of report would be queued, and wait.")?;
+    go_back(&browser)?;
 
     windlass(&node, "schedule backfill daily --from 2026-03-01 --to 2026-03-01", "");
     browser.emulate(360, "dark")?;

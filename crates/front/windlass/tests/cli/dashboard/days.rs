@@ -1,5 +1,6 @@
 //! A backfilled schedule: its days, their repairs, and their output.
 
+use super::buttons::{LOSE_ANSWER, submit, submit_and_close};
 use super::*;
 use crate::jobs::days::{backfilled, until_idle, with_waiting_report};
 use crate::jobs::read;
@@ -25,8 +26,11 @@ fn failed_days_are_found_and_repaired_and_dates_are_those_of_the_schedule() -> R
     browser.until(
         "document.querySelector('.planned')?.textContent === '2026-03-03 23:302026-03-04 23:30'",
     )?;
-    browser.run("document.querySelector('dialog[open] form').requestSubmit()", &[])?;
-    browser.until("!document.querySelector('dialog[open]')")?;
+    browser.run(LOSE_ANSWER, &[])?;
+    submit(&browser)?;
+    browser.until_shown("The node does not answer.")?;
+    until_idle(&node);
+    submit_and_close(&browser)?;
     until_idle(&node);
     assert_eq!(read(&node, "days"), "2026-03-02 us\n2026-03-03 eu\n2026-03-04 eu\n");
 
@@ -36,6 +40,11 @@ fn failed_days_are_found_and_repaired_and_dates_are_those_of_the_schedule() -> R
     browser.run("document.querySelectorAll('.ticks a')[1].click()", &[])?;
     browser.until_shown("Tick 2026-03-02 23:30")?;
     browser.until("document.querySelector('table a[href=\"#/runs/2\"]')")?;
+
+    browser.click("Runs")?;
+    browser.until_shown("earlier runs")?;
+    browser.click("Select all")?;
+    browser.until_shown("Rerun 7 runs")?;
     assert_eq!(browser.errors()?, NO_ERRORS);
     Ok(())
 }

@@ -80,6 +80,7 @@ tasks:
     browser.click("Rerun failed")?;
     browser.until("document.querySelector('dialog [role=status] b')")?;
     browser.fill("Version", "2")?;
+    browser.until_shown("with version 2: 2 elements.")?;
     browser.click("Rerun failed")?;
     browser.until(
         "location.hash === '#/runs/3' && document.querySelector('.heading [data-state=succeeded]')",
