@@ -22,7 +22,7 @@ fn elements_leave_their_node_to_others_while_their_registry_is_down() {
     assert_eq!(done(sh(&node, "--cpus 4 --lock db", "echo plain")), "plain\n");
     until_says(&node, &["why", "1", "--json"], "could provide its image");
     until_says(&node, &["why", "2", "--json"], &format!("takes no tasks with the image `{image}`"));
-    until_says(&node, &["doctor", "--json"], &format!("cannot pull from {}", registry.address));
+    until_says(&node, &["doctor"], &format!("cannot pull from {}", registry.address));
 
     registry.set(Mode::Up);
     done(node.windlass(&["wait", "2"]));
@@ -33,7 +33,7 @@ fn no_member_of_a_gang_starts_before_all_have_the_image() {
     let [first, second] = [(); 2].map(|()| Engine::start(&[]));
     let registry = Registry::start();
     let image = registry.publish("tool:1", "pulled", 0).tag;
-    let node = first.node(Home::new(), &[]);
+    let node = first.node(Home::new(), &["--peer", "127.0.0.1:0"]);
     let socket = second.socket().display().to_string();
     let _beta = join(&node, "true", "worker", &["--container-engine", &socket]);
     let on_alpha = || done(sh(&node, &format!("--on alpha --image {image}"), "true"));
