@@ -1,14 +1,14 @@
-// The list of runs: filters, folding, and actions on several.
+// The list of runs, with filters and folding.
 
-import { get, list, post } from "../lib/api.js";
+import { get, list } from "../lib/api.js";
 import { count, parseInstant, stateOfRun, UNSUCCESSFUL, words } from "../lib/format.js";
 import { useLive } from "../lib/live.js";
 import { hasRole, isOnlyForJobs, mayChange } from "../lib/login.js";
 import { linkWith } from "../lib/route.js";
-import { Action } from "../parts/action.js";
 import { countsInWords, Filter, Heading, Loaded, Pages } from "../parts/basics.js";
 import { RunTable } from "../parts/run-table.js";
 import { html, useState } from "../vendor/preact.js";
+import { Bulk } from "./runs/bulk.js";
 
 const STATES = [
   ["", "any"],
@@ -66,27 +66,6 @@ function toggled(set, key) {
   const next = new Set(set);
   if (!next.delete(key)) next.add(key);
   return next;
-}
-
-/** Goes on after a refusal, and reports all of them. */
-async function forEach(runs, send) {
-  const errors = [];
-  for (const { run } of runs) {
-    await send(run).catch(({ message }) => errors.push({ field: `run ${run}`, problem: message }));
-  }
-  if (errors.length) throw Object.assign(new Error(), { errors });
-}
-
-function Bulk({ runs, onDone }) {
-  const [ended, active] = [runs.filter((run) => run.ended_at), runs.filter((run) => !run.ended_at)];
-  const cancel = (values) => forEach(active, (run) => post(["runs", run, "cancel"], values)).then(onDone);
-  const rerun = (_, key) =>
-    forEach(ended, (run) => post(["runs", run, "rerun"], {}, { key: `${key}-${run}` })).then(onDone);
-  const ids = (chosen) => html`<p>${chosen.map(({ run }) => run).join(", ")}</p>`;
-  const [toCancel, toRerun] = [`Cancel ${count(active.length, "run")}`, `Rerun ${count(ended.length, "run")}`];
-  return html`
-    ${active.length > 0 && html`<${Action} label=${toCancel} title=${`${toCancel}?`} send=${cancel} isHarmful>${ids(active)}<p>Their child runs end too, and runs that need their success fail.</p><//>`}
-    ${ended.length > 0 && html`<${Action} label=${toRerun} title=${`${toRerun}?`} send=${rerun} hasReason=${false}>${ids(ended)}<//>`}`;
 }
 
 function List({ page, chosen, setChosen, isFlat }) {

@@ -119,6 +119,12 @@ tasks: [{script: 'printf "%s in %s" "$PARAM_TEXT" "$PARAM_REGION"'}]"#;
     browser.go(&at(&node, "runs/5"))?;
     browser.click("Cancel run")?;
     until_readable(&browser, "1 waiting run will not run, or only in part: 6.")?;
+    go_back(&browser)?;
+
+    browser.go(&at(&node, "runs"))?;
+    browser.click("Select run 5")?;
+    browser.click("Cancel 1 run")?;
+    until_readable(&browser, "Run 5: ends 1 element; 1 waiting run will not run")?;
     assert_eq!(browser.errors()?, NO_ERRORS);
     Ok(())
 }
@@ -172,6 +178,13 @@ fn a_form_says_what_it_has_not_done_and_keeps_what_was_typed() -> Result<()> {
     browser.click("A job file")?;
     browser.until("document.querySelector('[name=file]')?.value === 'kept too'")?;
     windlass(&node, "schedule pause slow", "");
+    // Without an event the plan is not made, as if the button were pressed right after pasting.
+    let unscheduled = "{name: slow, tasks: [{script: 'true'}]}";
+    browser
+        .run("document.querySelector('[name=file]').value = arguments[0]", &[unscheduled.into()])?;
+    browser.click("Register")?;
+    browser.until_shown("Nothing was registered yet.")?;
+    assert_eq!(get(&node, "jobs/slow")["version"], 1);
     set(&browser, "file", r#"{name: slow, tasks: [{command: [sh, -c, "a\r\nb"]}]}"#)?;
     browser.until_shown("is not in the new version, so its pause ends")?;
     until_readable(&browser, "has CR LF")?;
