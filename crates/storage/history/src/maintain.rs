@@ -8,6 +8,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use model::definition::LOOK_LABEL;
+
 use crate::block::{Heads, Key};
 use crate::catalog::Catalog;
 use crate::deleted::DeletedRuns;
@@ -314,7 +316,10 @@ impl Maintenance {
 
 /// Raises [`Mark::DELETED_UNTIL`]. A failure must not end a deletion, which may be what frees a full disk.
 fn note_deleted(catalog: &Catalog, heads: &[RunHead]) {
-    let latest_ms = heads.iter().map(|head| head.ended_ms).max().unwrap_or(0);
+    // The looks of watches are never kept, so nobody misses them.
+    let is_look = |head: &RunHead| head.profile.labels.iter().any(|(key, _)| key == LOOK_LABEL);
+    let missed = heads.iter().filter(|head| !is_look(head));
+    let latest_ms = missed.map(|head| head.ended_ms).max().unwrap_or(0);
     if latest_ms > Mark::DELETED_UNTIL.read(&catalog.dir)
         && let Err(error) = Mark::DELETED_UNTIL.write(&catalog.dir, latest_ms)
     {

@@ -76,6 +76,19 @@ fn a_period_has_gaps_if_one_of_its_runs_has_expired() {
 }
 
 #[test]
+fn the_purged_look_of_a_watch_leaves_no_gap() {
+    let dir = tempfile::tempdir().unwrap();
+    let history = open(dir.path());
+    let label = (model::definition::LOOK_LABEL.to_owned(), "inbox".to_owned());
+    history.add([(1, vec![head(1, |_, profile| profile.labels = vec![label])])]);
+    history.flush().unwrap();
+
+    let mut purge = Purge::new(RunFilter::default(), false);
+    while history.purge_step(&mut purge).unwrap() {}
+    assert_eq!((purge.purged.runs, history.has_gaps_since(0)), (1, false));
+}
+
+#[test]
 fn retention_depends_on_result_namespace_and_job() {
     let dir = tempfile::tempdir().unwrap();
     let history = with(dir.path(), |settings| {
