@@ -5,12 +5,13 @@
 //! an error's text, which can quote a command or a parameter.
 
 use model::definition::{AlertKind, AlertTarget};
-use model::{JobDefinition, JobId, Moment, RunId, TaskState};
+use model::{JobDefinition, JobId, Moment, RunId, TaskState, Trigger};
 use proto::record::Webhook;
 
 use super::Scheduler;
 use super::dispatch::{alert_of_end, enqueue};
 use crate::context::Context;
+use crate::jobs::FailedTick;
 use crate::run::Run;
 use crate::state::State;
 
@@ -73,9 +74,15 @@ pub(super) fn run_ended(
         return;
     }
 
-    // The success of one schedule says nothing about another.
+    // The success of one schedule says nothing about another, nor that of one past tick about another.
+    let is_of_past_tick = !is_tick && tick_ms > 0;
+    let is_open =
+        |tick: &FailedTick| tick.of.trigger == Trigger::Backfill && tick.repaired_by.is_none();
+    let has_failed_backfill =
+        || job.schedules.iter().any(|schedule| schedule.failed.iter().any(is_open));
     let has_recovered = job.health.as_ref().is_some_and(|health| health.has_alerted())
-        && !job.schedules.iter().any(|schedule| schedule.is_alerting);
+        && !job.schedules.iter().any(|schedule| schedule.is_alerting)
+        && !(is_of_past_tick && has_failed_backfill());
     if has_recovered {
         let definition = job.current().definition();
         let source = if is_tick { last.spec.source.as_deref() } else { None };

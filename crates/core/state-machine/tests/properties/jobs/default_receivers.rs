@@ -215,3 +215,17 @@ fn it_is_told_once_if_the_receiver_of_the_job_cannot_be_reached() {
     }
     assert_eq!(waiting(&world), ["own failed 1", "ops failed 1"]);
 }
+
+#[test]
+fn a_failed_backfill_does_not_recover_by_the_backfill_of_another_tick() {
+    let mut world = with_default(&nightly(|_| {}));
+    world.time_ms += HOUR_MS;
+    let mut run_backfill = |second, how| {
+        world.accept(backfill([second]));
+        world.end(world.state.last_run().0, how);
+        waiting(&world)
+    };
+    assert_eq!(run_backfill(1, FAILURE), ["ops failed 1"]);
+    assert_eq!(run_backfill(2, SUCCESS), ["ops failed 1"]);
+    assert_eq!(run_backfill(1, SUCCESS), ["ops failed 1", "ops recovered 3"]);
+}
