@@ -68,6 +68,8 @@ named_enum! {
         JobsOrphaned = "jobs_orphaned",
         /// The latest deliveries to a webhook have started no run.
         WebhookRefusing = "webhook_refusing",
+        /// The looks of a watch keep failing.
+        WatchFailing = "watch_failing",
         /// The runs of a schedule cannot start, or keep failing.
         ScheduleFailing = "schedule_failing",
         /// A schedule starts no runs, although nobody has paused it.

@@ -15,8 +15,8 @@ mod receivers;
 mod restores;
 mod schedules;
 mod tokens;
+mod triggers;
 mod vitals;
-mod webhooks;
 mod workers;
 
 #[cfg(test)]
@@ -141,7 +141,7 @@ fn examine(evidence: &Evidence) -> Findings {
         failing::check(evidence, &mut found);
         schedules::check(evidence, &mut found);
         receivers::check(evidence, &mut found);
-        webhooks::check(evidence, &mut found);
+        triggers::check(evidence, &mut found);
         tokens::check(evidence, &mut found);
     }
     found

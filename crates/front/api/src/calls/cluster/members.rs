@@ -198,13 +198,18 @@ fn member_to_message(status: &ClusterStatus, member: &MemberStatus) -> ClusterMe
 
 /// Whether the detail of a finding may quote a command or a variable that is kept from the observer.
 fn is_about_hidden_job(view: &View, observer: &Observer, found: &Finding) -> bool {
-    // Their details name the secrets or the directories of anybody's jobs.
-    if found.kind == FindingKind::SecretsUnreadable || found.kind == FindingKind::NodeAvoided {
+    use FindingKind::{NodeAvoided, SecretsUnreadable, WatchFailing, WebhookRefusing};
+
+    // Their details name the secrets, the directories or the input of anybody's jobs.
+    let about_any_job = [SecretsUnreadable, NodeAvoided, WebhookRefusing, WatchFailing];
+    if about_any_job.into_iter().any(|kind| found.kind == kind) {
         return observer.narrowing.hides_any();
     }
     let Some(schedule) = &found.schedule else { return false };
     let job = schedule.split_once(':').map_or(schedule.as_str(), |(job, _)| job);
-    found.kind == FindingKind::ScheduleFailing && sight_of_job(view, observer, job) < Sight::Details
+    let quotes_job =
+        found.kind == FindingKind::ScheduleFailing || found.kind == FindingKind::ScheduleStopped;
+    quotes_job && sight_of_job(view, observer, job) < Sight::Details
 }
 
 #[cfg(test)]
@@ -212,11 +217,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_directories_of_others_are_kept_from_those_who_see_only_their_own_details() {
-        let found = Finding::new(FindingKind::NodeAvoided, "node b lacks a directory");
-        let mut observer = Observer::default();
-        assert!(!is_about_hidden_job(&View::default(), &observer, &found));
-        observer.narrowing.is_own_details = true;
-        assert!(is_about_hidden_job(&View::default(), &observer, &found));
+    fn the_directories_and_input_of_others_are_kept_from_those_who_see_only_their_own_details() {
+        use FindingKind::{NodeAvoided, WatchFailing, WebhookRefusing};
+        for kind in [NodeAvoided, WebhookRefusing, WatchFailing] {
+            let found = Finding::new(kind, "something fails");
+            let mut observer = Observer::default();
+            assert!(!is_about_hidden_job(&View::default(), &observer, &found));
+            observer.narrowing.is_own_details = true;
+            assert!(is_about_hidden_job(&View::default(), &observer, &found), "{kind}");
+        }
     }
 }

@@ -20,7 +20,7 @@ const entry = (state, kind, title, detail, action) => html`<li>
 const said = (text) => text && html`<${Message} text=${text} />`;
 
 function ofFinding({ kind: found, node, schedule, summary, detail, repair, command }) {
-  const isOfJob = found === "jobs_orphaned" || found === "webhook_refusing";
+  const isOfJob = ["jobs_orphaned", "webhook_refusing", "watch_failing"].includes(found);
   let [kind, page] = isOfJob ? ["job", ["jobs"]] : ["cluster", ["cluster"]];
   // Nodes that share a name are called NAME@ID.
   if (node) [kind, page] = ["node", ["nodes", node.split("@").at(-1)]];

@@ -251,9 +251,13 @@ fn a_look_that_fails_starts_nothing_and_raises_an_alert_in_the_end() {
     );
     assert!(done(line(&node, "trigger ls")).contains("failed looks in a row"));
     assert_eq!(loaded(&node), [""; 0]);
+    let is_named = || line(&node, "doctor --json").stdout().contains("watch_failing");
+    assert!(is_named());
+
     write(&node, "more", "b\n");
     look(&node);
     assert_eq!(loaded(&node), ["a", "b"]);
+    until(|| !is_named());
 }
 
 #[test]
