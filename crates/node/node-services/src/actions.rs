@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use history::History;
 use model::{Cause, JobSpec, Observer, Refused, RunId, Sight, TaskState};
+use proto::record;
 use query::Resolved;
 use query::rerun::Plan;
 use state_machine::Run;
@@ -75,7 +76,15 @@ impl RunControl<'_> {
         let view = self.state.view().await?;
         let resolved = self.history.resolve(&view, id).await?;
         let cancels = self.cancel_commands(&resolved, &Cause::default(), false);
-        let mut found = in_place(|| consequences::of_cancel(&view.state, resolved.run, cancels));
+        let try_out =
+            |cancels| in_place(|| consequences::of_cancel(&view.state, resolved.run, cancels));
+        let mut found = try_out(cancels.clone());
+
+        // A task with a canceled element cannot succeed, but those that need it learn so only at its end.
+        if resolved.indices.is_some() {
+            let whole = |cancel| record::Cancel { ordinals: Vec::new(), ..cancel };
+            found.tasks = try_out(cancels.into_iter().map(whole).collect()).tasks;
+        }
 
         let is_visible = |run: &RunId| {
             let run = view.state.run(*run);

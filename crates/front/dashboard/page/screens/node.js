@@ -6,6 +6,7 @@ import { useLive } from "../lib/live.js";
 import { hasRole } from "../lib/login.js";
 import { faultsOf, withAbsences } from "../lib/nodes.js";
 import { link } from "../lib/route.js";
+import { allTasks } from "../lib/tasks.js";
 import { Action } from "../parts/action.js";
 import { Ago, Facts, Field, Heading, Loaded, Message, Section, State, Table, Took } from "../parts/basics.js";
 import { LOAD_EVERY_MS, roomOf } from "../parts/room.js";
@@ -20,6 +21,33 @@ const COLUMNS = [
   ["For", ({ attempts }) => html`<${Took} from=${attempts.at(-1)?.started_at} />`, "tight number"],
 ];
 
+/** The runs that a dialog looks at. */
+const EXAMINED_MAX = 50;
+
+/** Names the elements that end as lost if a drain stops them. */
+function Unrepeatable({ elements }) {
+  const runOf = ({ id }) => id.split("/")[0];
+  const runs = [...new Set(elements.map(runOf))].slice(0, EXAMINED_MAX);
+  const { data: details = [] } = useLive(() => Promise.all(runs.map((run) => get(["runs", run]))), runs, {
+    isFinal: () => true,
+  });
+  const runsOnce = (element) => {
+    const job = details[runs.indexOf(runOf(element))]?.job;
+    const task = job && allTasks(job).find(({ name = "main" }) => name === element.task);
+    return task?.at_most_once || task?.on_lost === "fail";
+  };
+  const lost = elements.filter(runsOnce);
+  return (
+    lost.length > 0 &&
+    html`<p class="notice">These cannot run again, and are lost if they are stopped: ${idsOf(lost)}.</p>`
+  );
+}
+
+function idsOf(elements) {
+  const ids = elements.slice(0, 5).map(({ id }) => id);
+  return ids.join(", ") + (elements.length > 5 ? `, and ${elements.length - 5} more` : "");
+}
+
 function Actions({ node: { name, drain, planned_drain }, elements }) {
   const resume = (values) => post(["nodes", name, "resume"], values);
   if (drain) {
@@ -32,16 +60,12 @@ function Actions({ node: { name, drain, planned_drain }, elements }) {
     if (delay) await post(["nodes", name, "plan-drain"], { ...body, delay_ms: parseDuration(delay) });
     else await post(["nodes", name, "drain"], body);
   };
-  const ids =
-    elements
-      .slice(0, 5)
-      .map(({ id }) => id)
-      .join(", ") + (elements.length > 5 ? ", …" : "");
   return html`${planned_drain && html`<${Action} label="Cancel planned drain" title=${`Cancel the planned drain of ${name}?`} send=${resume} />`}
   <${Action} label="Drain" title=${`Drain ${name}?`} send=${send} isHarmful>
-    <p>It takes no new tasks. ${elements.length ? `In the way: ${count(elements.length, "element")} (${ids}).` : "Nothing is in the way."}</p>
+    <p>It takes no new tasks. ${elements.length ? `In the way: ${count(elements.length, "element")} (${idsOf(elements)}).` : "Nothing is in the way."}</p>
+    <${Unrepeatable} elements=${elements} />
     <${Field} label="Wait for its tasks" name="wait" defaultValue="1h" wide
-      hint="What still runs then is stopped, and runs again elsewhere. Leave it empty to wait without a limit." />
+      hint="What still runs then is stopped, and queued again if its job allows that. Leave it empty to wait without a limit." />
     <${Field} label="Begin in" name="delay" wide hint="Optional, such as 2d. Until then it takes only tasks that end before." />
   <//>`;
 }

@@ -28,7 +28,10 @@ async function load(id, cursor) {
     get(["preview"], { schedule: schedule.id, limit: 100 }),
     list(["schedules", schedule.id, "ticks"], "ticks", { limit: ENTRIES_MAX, cursor }),
   ]);
-  return { schedule, job, downstream, params: Object.keys(definition.params ?? {}), preview, ledger };
+  const specs = definition.schedules ?? [definition.schedule];
+  const { overlap = definition.overlap ?? "skip" } =
+    specs.find((spec) => spec?.name === schedule.name) ?? specs[0] ?? {};
+  return { schedule, job, downstream, overlap, params: Object.keys(definition.params ?? {}), preview, ledger };
 }
 
 function Body({ schedule, preview, ledger, query }) {
@@ -70,9 +73,9 @@ function Body({ schedule, preview, ledger, query }) {
 
 export default function Schedule({ id, query }) {
   const live = useLive(() => load(id, query.cursor), [id, query.cursor]);
-  const { schedule, job, params, downstream } = live.data ?? {};
+  const { schedule, job, params, overlap, downstream } = live.data ?? {};
   return html`<${Heading} title=${`Schedule ${schedule?.id ?? id}`} beside=${schedule?.paused && html`<${State} state="paused" />`}>
-      ${schedule && mayChange(job.owner) && html`<${Actions} schedule=${schedule} params=${params} isAwaited=${Boolean(downstream)} />`}
+      ${schedule && mayChange(job.owner) && html`<${Actions} schedule=${schedule} params=${params} overlap=${overlap} isAwaited=${Boolean(downstream)} />`}
     <//>
     <${Loaded} live=${live}>${(data) => html`<${Body} ...${data} query=${query} />`}<//>`;
 }

@@ -1,6 +1,6 @@
 // Submits a command or a job file, with its plan beside it. Nothing of a job is taken from the address.
 
-import { Problem, post, postFile } from "../lib/api.js";
+import { get, Problem, post, postFile } from "../lib/api.js";
 import { count } from "../lib/format.js";
 import { useLive, useSettled } from "../lib/live.js";
 import { login } from "../lib/login.js";
@@ -52,7 +52,9 @@ async function planRegistration(file) {
   const { answer, warnings } = await postFile(["jobs"], file, { query: { dry_run: true } });
   const [job] = answer.jobs;
   const paused = (job.paused ?? []).map(({ id }) => `the schedule \`${id}\` stays paused`);
-  return { job, warnings: [...warnings, ...(job.warnings ?? []), ...paused] };
+  const owner = job.changed && job.version > 1 && (await get(["jobs", job.name])).job.owner;
+  const foreign = owner && owner !== login.value.owner ? [`it replaces the job \`${job.name}\` of ${owner}`] : [];
+  return { job, warnings: [...foreign, ...warnings, ...(job.warnings ?? []), ...paused] };
 }
 
 /** Registers a file only if its warnings are among those `shown`, which they are not right after a change. */

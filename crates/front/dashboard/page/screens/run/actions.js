@@ -49,10 +49,13 @@ function RerunFields({ detail: { run, job, source }, text, part, params }) {
 
   const { data, error } = useActions(run.run, { select: start, ...part, latest }, { isFinal: () => true });
   params.current = data?.params ?? params.current;
+  const paramNames = Object.keys(version ? (version.definition.params ?? {}) : params.current);
+  // The node cannot count while a new parameter lacks its value.
+  const hasNewParams = paramNames.some((name) => !Object.hasOwn(params.current, name));
   const reach = data && html`${version && ` with version ${version.version}`}: ${elements(data.rerun)}`;
   return html`<p role="status">A new run repeats ${text}${reach}.</p>
     ${added.length > 0 && html`<p>New tasks run in any case: ${some(added.slice(0, 20), added.length)}.</p>`}
-    <${Failure} error=${error} />
+    <${Failure} error=${hasNewParams ? undefined : error} />
     <${Warnings} texts=${data?.rerun_warnings} />
     ${
       !part &&
@@ -60,7 +63,7 @@ function RerunFields({ detail: { run, job, source }, text, part, params }) {
       html`<${Field} label="Start at" name="select" choices=${starts} wide
         value=${start} onChange=${({ target }) => setChosen(target.value)} hint="That task is repeated, with all that depends on it." />`
     }
-    ${Object.entries(params.current).map(([name, value]) => html`<${ParamField} key=${name} name=${name} value=${value} />`)}
+    ${paramNames.map((name) => html`<${ParamField} key=${name} name=${name} value=${params.current[name]} placeholder=${hasNewParams && "its default, if it has one"} />`)}
     ${newer && html`<${Version} ...${{ job, source, newer, latest }} onChange=${({ target }) => setLatest(Boolean(target.value))} />`}`;
 }
 

@@ -11,7 +11,7 @@ const [HEIGHT, LEFT, BOTTOM, INSET] = [280, 64, 28, 18];
 const LOGARITHMIC_FROM = 100;
 
 const byName = new Intl.Collator("en", { numeric: true }).compare;
-const label = (value) => String(Number(value.toPrecision(6)));
+const label = (value) => (Math.abs(value) >= 1e8 ? value.toExponential(2) : String(Number(value.toPrecision(6))));
 
 /** Returns where a value is, from 0 to 1, and about `wanted` values to mark, each with its text. */
 function axisOf(column, wanted) {

@@ -1,7 +1,7 @@
 // What a run is and where it stands. What needs a person comes first.
 
 import { get } from "../../lib/api.js";
-import { cause, duration, jobId, printable, shellLine, time, UNSUCCESSFUL } from "../../lib/format.js";
+import { cause, duration, jobId, printable, shellLine, timeIn, UNSUCCESSFUL } from "../../lib/format.js";
 import { useLive } from "../../lib/live.js";
 import { hasRole, isOnlyForJobs, login } from "../../lib/login.js";
 import { link, linkWith } from "../../lib/route.js";
@@ -22,12 +22,21 @@ const CHILDREN = [
   ["State", (child) => html`<${State} state=${child.state} />`, "tight"],
 ];
 
+/** The zone of a schedule, or that of the browser if the schedule is gone. */
+const zoneOf = (schedule) =>
+  get(["preview"], { schedule, limit: 1 }).then(
+    ({ zone }) => zone,
+    () => Intl.DateTimeFormat().resolvedOptions().timeZone,
+  );
+
 function RunFacts({ detail: { run, job, images, source, parent, rerun_of, canceled, kept } }) {
   const name = jobId(job);
   const reruns = useLive(
     async () => (run.ended_at ? (await get(["runs", run.run, "reruns"])).runs : []),
     [run.run, run.ended_at],
   ).data;
+  const schedule = source?.tick && `${name}:${source.schedule}`;
+  const zone = useLive(async () => schedule && zoneOf(schedule), [schedule], { isFinal: () => true }).data;
   const labels = Object.entries(run.labels).filter(([key]) => key !== "title");
   const [first, second] = allTasks(job);
   const facts = {
@@ -42,10 +51,8 @@ function RunFacts({ detail: { run, job, images, source, parent, rerun_of, cancel
     "Exit code": run.exit_code,
     Elements: run.elements > 1 && html`<${Counts} counts=${run.counts} />`,
     Job: name && html`<a href=${link(["jobs", name])}>${name}${source && `@${source.version}`}</a>`,
-    Tick:
-      source?.tick &&
-      html`<a href=${link(["schedules", `${name}:${source.schedule}`])}><${Time} at=${source.tick} /></a>`,
-    Period: source?.period_start && `${time(source.period_start)} to ${time(source.period_end)}`,
+    Tick: zone && html`<a href=${link(["schedules", schedule])}>${timeIn(zone, source.tick)}</a> in ${zone}`,
+    Period: zone && source.period_start && `${timeIn(zone, source.period_start)} to ${timeIn(zone, source.period_end)}`,
     "Child of": parent && html`<${RunLink} run=${parent.run} />`,
     "Repaired by": run.repaired_by && html`<${RunLink} run=${run.repaired_by} />`,
     "Rerun of": rerun_of && html`<${RunLink} run=${rerun_of} />`,

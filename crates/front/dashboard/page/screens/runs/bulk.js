@@ -1,7 +1,7 @@
 // Cancels or repeats the runs that are selected in the list.
 
 import { get, post } from "../../lib/api.js";
-import { count } from "../../lib/format.js";
+import { count, jobId } from "../../lib/format.js";
 import { useLive } from "../../lib/live.js";
 import { Action } from "../../parts/action.js";
 import { Loaded, Warnings } from "../../parts/basics.js";
@@ -34,12 +34,26 @@ function canceled({ cancel, consequences: { child_count, run_count } = {} }) {
 const repeated = ({ rerun, rerun_warnings }) =>
   html`repeats ${count(rerun ?? 0, "element")}.<${Warnings} texts=${rerun_warnings} />`;
 
+/** The runs to repeat, the oldest first, and of those of one tick only the latest. */
+async function toRepeat(runs) {
+  const details = await Promise.all(runs.map((run) => get(["runs", run])));
+  const keyOf = ({ run, job, source }) => (source?.tick ? `${jobId(job)}:${source.schedule} ${source.tick}` : run.run);
+  const oldestFirst = details.toSorted((one, other) => one.run.run - other.run.run);
+  return [...new Map(oldestFirst.map((detail) => [keyOf(detail), detail.run.run])).values()];
+}
+
+const Repeats = ({ runs }) => html`<${Loaded} live=${useLive(() => toRepeat(runs), runs, { isFinal: () => true })}>
+  ${(chosen) => html`<${Reach} runs=${chosen} describe=${repeated} />
+    ${chosen.length < runs.length && html`<p>Of several runs of one tick, only the latest is repeated.</p>`}
+    ${chosen.length > 1 && html`<p>They do not wait for each other. To repeat jobs in their order, use Repair or Backfill.</p>`}`}
+<//>`;
+
 export function Bulk({ runs, onDone }) {
   const active = runs.filter((run) => !run.ended_at).map(({ run }) => run);
   const ended = runs.filter((run) => run.ended_at).map(({ run }) => run);
   const cancel = (values) => forEach(active, (run) => post(["runs", run, "cancel"], values)).then(onDone);
-  const rerun = (_, key) =>
-    forEach(ended, (run) => post(["runs", run, "rerun"], {}, { key: `${key}-${run}` })).then(onDone);
+  const rerun = async (_, key) =>
+    forEach(await toRepeat(ended), (run) => post(["runs", run, "rerun"], {}, { key: `${key}-${run}` })).then(onDone);
 
   const [toCancel, toRerun] = [`Cancel ${count(active.length, "run")}`, `Rerun ${count(ended.length, "run")}`];
   return [
@@ -49,7 +63,7 @@ export function Bulk({ runs, onDone }) {
       <//>`,
     ended.length > 0 &&
       html`<${Action} label=${toRerun} title=${`${toRerun}?`} send=${rerun} hasReason=${false}>
-        <${Reach} runs=${ended} describe=${repeated} />
+        <${Repeats} runs=${ended} />
       <//>`,
   ];
 }

@@ -20,12 +20,13 @@ const JOBS = [
   ["yes", "also those that wait for it"],
 ];
 
-const OVERLAP = [
-  ["", "do as the schedule says"],
-  ["yes", "run beside it"],
-];
+/** What a schedule does with a tick while an earlier run has not ended, by the beginning of its `overlap`. */
+const OVERLAPS = { skip: "skip this tick", allow: "run beside it", queue: "wait for it", replace: "cancel that run" };
 
-function RunNow({ id }) {
+function RunNow({ id, running, overlap, isAwaited }) {
+  const usual = OVERLAPS[overlap.split("_")[0]] ?? OVERLAPS.replace;
+  const choices = [["", usual], ...(overlap === "allow" ? [] : [["yes", OVERLAPS.allow]])];
+  const fate = usual === OVERLAPS.replace ? ", and is canceled unless the tick runs beside it" : "";
   const firstSent = useFirstSent();
   async function send({ force, reason }, key) {
     const unless_since = await firstSent(key);
@@ -36,7 +37,9 @@ function RunNow({ id }) {
     }
   }
   return html`<${Action} label="Run now" title=${`Run ${id} now?`} send=${send}>
-    <${Field} label="If another run has not ended" name="force" choices=${OVERLAP} wide />
+    ${running.length > 0 && html`<p class="notice">Run ${running.at(-1)} has not ended${fate}.</p>`}
+    ${isAwaited && html`<p>Ticks of other jobs that have already run on this period will be stale.</p>`}
+    <${Field} label="If another run has not ended" name="force" choices=${choices} wide />
   <//>`;
 }
 
@@ -59,7 +62,7 @@ function ticksOf({ from, to, which, downstream }) {
   return { ...range, ...(which && { [which]: true }), downstream: Boolean(downstream) };
 }
 
-export function Actions({ schedule: { id, zone, paused, backfill }, params, isAwaited }) {
+export function Actions({ schedule: { id, zone, paused, backfill, running }, params, overlap, isAwaited }) {
   const change = (verb, body) => (values) => post(["schedules", id, verb], { ...values, ...body });
   const fields = ({ which, downstream }) => html`
     <${Field} label="From" name="from" placeholder="3d, or 2026-11-20" hint=${`In ${zone}.`} required=${!which} wide />
@@ -68,7 +71,7 @@ export function Actions({ schedule: { id, zone, paused, backfill }, params, isAw
     ${isAwaited && html`<${Field} label="Jobs" name="downstream" choices=${JOBS} value=${downstream} wide />`}`;
   const verb = paused ? "Resume" : "Pause";
   return html`<${Action} label=${verb} title=${`${verb} ${id}?`} send=${change(verb.toLowerCase())} />
-    <${RunNow} id=${id} />
+    <${RunNow} ...${{ id, running, overlap, isAwaited }} />
     <${Backfill} label="Backfill" title=${`Run past ticks of ${id}`} ...${{ id, params, ticksOf }}>${fields}<//>
     ${
       backfill > 0 &&

@@ -125,6 +125,36 @@ tasks: [{script: 'printf "%s in %s" "$PARAM_TEXT" "$PARAM_REGION"'}]"#;
     browser.click("Select run 5")?;
     browser.click("Cancel 1 run")?;
     until_readable(&browser, "Run 5: ends 1 element; 1 waiting run will not run")?;
+    go_back(&browser)?;
+
+    windlass(&node, "run -d --at-most-once", "sleep 600");
+    browser.go(&at(&node, "nodes/alpha"))?;
+    browser.until_shown("7/main")?;
+    browser.click("Drain")?;
+    until_readable(&browser, "are lost if they are stopped: 7/main.")?;
+    go_back(&browser)?;
+
+    apply(
+        &node,
+        "name: say\nparams: {text: a, count: {type: integer}}\ntasks: [{script: 'echo $PARAM_COUNT'}]",
+    );
+    browser.go(&at(&node, "runs/4"))?;
+    browser.click("Rerun all")?;
+    set(&browser, "latest", "true")?;
+    set(&browser, "param.count", "12")?;
+    submit(&browser)?;
+    browser.until("location.hash === '#/runs/8'")?;
+    windlass(&node, "wait 8", "");
+    assert_eq!(windlass(&node, "logs 8", ""), "12");
+
+    apply(
+        &node,
+        "name: last\nschedule: {cron: '0 0 29 2 *', overlap: replace}\ntasks: [{script: sleep 600}]",
+    );
+    windlass(&node, "schedule run last", "");
+    browser.go(&at(&node, "schedules/last"))?;
+    browser.click("Run now")?;
+    until_readable(&browser, "Run 9 has not ended, and is canceled")?;
     assert_eq!(browser.errors()?, NO_ERRORS);
     Ok(())
 }

@@ -44,7 +44,9 @@ fn failed_days_are_found_and_repaired_and_dates_are_those_of_the_schedule() -> R
     browser.click("Runs")?;
     browser.until_shown("earlier runs")?;
     browser.click("Select all")?;
-    browser.until_shown("Rerun 7 runs")?;
+    browser.click("Rerun 7 runs")?;
+    browser.until_shown("only the latest is repeated")?;
+    browser.until("document.querySelectorAll('dialog li').length === 4")?;
     assert_eq!(browser.errors()?, NO_ERRORS);
     Ok(())
 }

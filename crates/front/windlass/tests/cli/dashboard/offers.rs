@@ -127,6 +127,17 @@ finally: [{{name: clean, script: 'true'}}]",
 }
 
 #[test]
+fn the_cancel_of_one_element_names_the_task_that_needs_all() {
+    let node = Home::new().up();
+    let file = "tasks:
+- {name: each, array: 1-2, script: 'sleep 600'}
+- {name: sum, script: 'true', needs: [each]}";
+    assert_eq!(post(&node, "runs", file).0, 201);
+    let reach = get(&node, "runs/1/actions?consequences=true&select=each%5B1%5D");
+    assert_eq!((&reach["cancel"], &reach["consequences"]["tasks"]), (&json!(1), &json!(["sum"])));
+}
+
+#[test]
 fn a_rerun_is_counted_in_the_chosen_version() {
     let node = Home::new().up();
     let job = |tasks: &str| format!("{{name: grow, tasks: [{tasks}]}}");
