@@ -64,6 +64,18 @@ def test_a_map_is_one_array_and_raises_where_a_call_has(pool, client):
         next(values)
 
 
+def test_each_element_of_a_map_gets_only_its_own_arguments(
+    pool: Executor, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def with_staged_megabytes(data: bytes) -> tuple[int, int]:
+        staged = sum(path.stat().st_size for path in Path().rglob("*") if path.is_file())
+        return data[0], staged // 1_000_000
+
+    monkeypatch.setattr("windlass.runs.UPLOAD_ELEMENTS_MAX", 2)
+    arguments = [bytes([number]) * 1_000_000 for number in range(5)]
+    assert list(pool.map(with_staged_megabytes, arguments)) == [(number, 1) for number in range(5)]
+
+
 def test_a_map_that_takes_too_long_is_canceled(pool, client):
     with pytest.raises(concurrent.futures.TimeoutError):
         list(pool.map(time.sleep, [600] * 9, timeout=0.1))

@@ -8,7 +8,7 @@ from . import jobs
 from .client import Client
 
 #: The fields of a task that the executor sets, or that would give it other elements.
-RESERVED = {"command", "script", "array", "each", "each_node", "matrix", "gang", "cwd"}
+RESERVED = {"command", "script", "array", "each", "each_node", "items", "fields", "matrix", "gang", "cwd"}
 #: What has a meaning for a worker that makes many calls.
 OF_WORKERS = {
     *jobs.OF_JOB,

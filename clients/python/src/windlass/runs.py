@@ -13,8 +13,14 @@ from .errors import WindlassError
 from .future import Future
 from .remote import calling, once
 from .runner import LABEL, WORKER_LABEL, Call, MakePickler, Setup
-from .upload import upload
+from .transport import Transport
+from .upload import upload, upload_items
 from .watcher import Watcher
+
+#: The field of the items of a `map`. It must occur in no option, where the node would replace it.
+CHUNK_FIELD = "python_chunk"
+#: An upload has at most 200,000 entries, and each element needs two directories and a file.
+UPLOAD_ELEMENTS_MAX = 65_000
 
 
 class Runs:
@@ -34,20 +40,23 @@ class Runs:
         pickler: MakePickler = Pickler,
         pinned: Upload | None = None,
     ) -> list[Future[Any]]:
-        calls = once.pack([_pickle(pickler, part) for part in (fn, *chunks)])
+        function = _pickle(pickler, fn)
+        arguments = [_pickle(pickler, chunk) for chunk in chunks]
         bundle, options = self._setup.bundle, self._setup.options
         with self._lock:
             if self._is_closed or not self._own or self._own.failure:
                 self._own = self._new_watcher("/events", {"label": f"{LABEL}={options['labels'][LABEL]}"})
             watcher = self._own
         files = bundle.renew(pinned) if pinned else bundle.upload()
+        indices, fields = _upload_calls(self._client._transport, function, arguments)
+        fields["files"].insert(0, files.entry)
         run = self._client.submit(
             [*self._setup.python, MAIN, "once", calling.VERSION, _secret_variables(options), *bundle.paths],
             **{**options, "optional_artifacts": [*(options.get("optional_artifacts") or ()), once.OUTCOME]},
-            files=[files.entry, upload(self._client._transport, {once.CALLS: calls})],
-            array=f"0-{len(chunks) - 1}",
+            **fields,
+            array=f"{indices[0]}-{indices[-1]}",
         )
-        futures: list[Future[Any]] = [Future(run, index, is_map) for index in range(len(chunks))]
+        futures: list[Future[Any]] = [Future(run, index, is_map) for index in indices]
         watcher.add(run, futures)
         return futures
 
@@ -99,6 +108,25 @@ class Runs:
                 raise RuntimeError("cannot schedule new futures after shutdown")
             self._watchers.append(Watcher(self._client._transport, path, query, self._setup.thread_name))
             return self._watchers[-1]
+
+
+def _upload_calls(
+    transport: Transport, function: bytes, arguments: list[bytes]
+) -> tuple[range, dict[str, Any]]:
+    """Returns the indices of the elements, and the fields of a task that give each only its own arguments."""
+    if len(arguments) == 1:
+        both = upload(transport, {once.FUNCTION: function, once.ARGUMENTS: arguments[0]})
+        return range(1), {"files": [both]}
+
+    # An upload is split among the elements if its path has a placeholder. That needs items, which begin at 1.
+    indices = range(1, len(arguments) + 1)
+    items = upload_items(transport, [{CHUNK_FIELD: index} for index in indices])
+    files = [upload(transport, {once.FUNCTION: function})]
+    for start in range(0, len(indices), UPLOAD_ELEMENTS_MAX):
+        some = indices[start : start + UPLOAD_ELEMENTS_MAX]
+        tree = upload(transport, {f"{index}/{once.ARGUMENTS}": arguments[index - 1] for index in some})
+        files.append({"path": f"arguments-{{{CHUNK_FIELD}}}={once.ARGUMENTS}", **tree})
+    return indices, {"files": files, "items": items, "fields": [CHUNK_FIELD]}
 
 
 def _pickle(pickler: MakePickler, value: object) -> bytes:

@@ -62,6 +62,14 @@ def upload(transport: Transport, files: Files) -> dict[str, str]:
     return {"tree": transport.call(request, json.load)["tree"]}
 
 
+def upload_items(transport: Transport, items: Iterable[Mapping[str, object]]) -> dict[str, str]:
+    """Uploads a list, and returns the `items` of a task."""
+    body = json.dumps(list(items)).encode()
+    headers = {"content-type": "application/octet-stream"}
+    request = Request("POST", "/lists", {"kind": "json"}, headers, lambda: body)
+    return {"blob": transport.call(request, json.load)["blob"], "kind": "json"}
+
+
 def uploaded(transport: Transport, paths: Iterable[Any]) -> list[Any]:
     """Uploads the paths in the `files` of a job, and leaves its other entries as they are."""
     if isinstance(paths, str | os.PathLike | Mapping):
