@@ -1,6 +1,7 @@
-//! The process that connects to a port as a task would: in the network of its container, or as its user.
+//! Connects to a port as a task would: in the network of its container, or as its user.
 //!
-//! It hands the connection to the daemon and exits, so a connection costs no process while it lasts.
+//! Only a process with a single thread can enter a container. It hands the connection to the daemon and
+//! exits, so a connection costs no process while it lasts.
 
 use std::ffi::OsString;
 use std::io::{self, IoSlice, IoSliceMut};
@@ -12,40 +13,74 @@ use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode};
 use std::time::Duration;
 
-use proto::supervisor::Description;
+use proto::supervisor::{Credentials, Description};
 use rustix::net::{
     RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer,
     SendAncillaryMessage, SendFlags, recvmsg, sendmsg,
 };
+use rustix::process::{DumpableBehavior, Gid, Uid, set_dumpable_behavior};
+use rustix::thread::{set_thread_groups, set_thread_res_gid, set_thread_res_uid};
 
 use super::listener::Listener;
 
-/// The hidden command that runs this process. Its arguments are the port, the address of the attempt's
-/// server or an empty word, and [`CONTAINED`] if that applies.
+/// The hidden command that connects from a container. Its arguments are the port, and the address of
+/// the attempt's server or an empty word.
 pub(crate) const CONNECT: &str = "__connect";
-const CONTAINED: &str = "contained";
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Connects to a port of a running attempt. It blocks.
 pub fn connect(attempt: &Description, port: u16) -> io::Result<TcpStream> {
-    let Some(listener) = Listener::of(attempt, port) else { return connect_at(attempt, "", port) };
-    let stream = connect_at(attempt, &listener.address.ip().to_string(), port)?;
+    let Some(listener) = Listener::of(attempt, port) else {
+        return connect_at(attempt, None, port);
+    };
+    let stream = connect_at(attempt, Some(listener.address.ip()), port)?;
     if listener.is_replaced() {
         return Err(io::Error::other(format!("it has stopped listening at its port {port}")));
     }
     Ok(stream)
 }
 
-/// Connects to `host`, or to loopback if that is empty.
-fn connect_at(attempt: &Description, host: &str, port: u16) -> io::Result<TcpStream> {
+/// Connects to `host`, or without one to loopback.
+fn connect_at(attempt: &Description, host: Option<IpAddr>, port: u16) -> io::Result<TcpStream> {
+    if attempt.has_shim {
+        return connect_in_container(attempt, host, port);
+    }
+    match &attempt.user {
+        Some(user) => connect_as(user, host, port),
+        None => open(host, port).map_err(io::Error::other),
+    }
+}
+
+/// Firewalls and servers can tell whose socket connects, so it must not be root's.
+///
+/// Linux keeps ids for each thread, and this one ends afterwards. Its real and saved ids stay those of
+/// the node, so the user can neither signal nor trace it.
+fn connect_as(user: &Credentials, host: Option<IpAddr>, port: u16) -> io::Result<TcpStream> {
+    let as_user = || {
+        set_thread_groups(&[])?;
+        set_thread_res_gid(None, Gid::from_raw(user.gid), None)?;
+        set_thread_res_uid(None, Uid::from_raw(user.uid), None)?;
+        // A change of ids marks the whole process, which could then leave no core dump.
+        set_dumpable_behavior(DumpableBehavior::Dumpable)?;
+        open(host, port).map_err(io::Error::other)
+    };
+    std::thread::scope(|scope| {
+        let thread = std::thread::Builder::new().name("connect".to_owned());
+        let ended = thread.spawn_scoped(scope, as_user)?.join();
+        ended.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    })
+}
+
+fn connect_in_container(
+    attempt: &Description,
+    host: Option<IpAddr>,
+    port: u16,
+) -> io::Result<TcpStream> {
+    let host = host.map(|host| host.to_string()).unwrap_or_default();
     let (own, other) = UnixStream::pair()?;
     let mut command = Command::new("/proc/self/exe");
-    command.arg0("windlass").args([CONNECT, &port.to_string(), host]).env_clear();
-    if attempt.has_shim {
-        command.arg(CONTAINED).envs(super::command::variables(attempt));
-    } else if let Some(user) = &attempt.user {
-        command.uid(user.uid).gid(user.gid);
-    }
+    command.arg0("windlass").args([CONNECT, &port.to_string(), &host]);
+    command.env_clear().envs(super::command::variables(attempt));
     let mut child = command.stdout(OwnedFd::from(other)).spawn()?;
     drop(command);
     own.set_read_timeout(Some(3 * CONNECT_TIMEOUT))?;
@@ -69,9 +104,7 @@ fn connect_at(attempt: &Description, host: &str, port: u16) -> io::Result<TcpStr
 pub(crate) fn main(mut words: impl Iterator<Item = OsString>) -> ExitCode {
     let port = words.next().and_then(|port| port.to_str()?.parse().ok()).unwrap_or(0);
     let host: Option<IpAddr> = words.next().and_then(|host| host.to_str()?.parse().ok());
-    let is_contained = words.next().is_some_and(|word| word == CONTAINED);
-    let address = if is_contained { container::enter_network() } else { Ok(None) };
-    let connected = address.and_then(|address| open(address.or(host), port));
+    let connected = container::enter_network().and_then(|address| open(address.or(host), port));
     let streams = Vec::from_iter(connected.iter().map(AsFd::as_fd));
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
     let mut control = SendAncillaryBuffer::new(&mut space);
@@ -95,4 +128,37 @@ fn open(address: Option<IpAddr>, port: u16) -> Result<TcpStream, String> {
         io::ErrorKind::ConnectionRefused => format!("nothing listens at its port {port}"),
         _ => format!("its port {port} does not answer: {error}"),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::TcpListener;
+
+    use super::*;
+
+    /// The program of this test has no command `__connect`, so no process can have made the connection.
+    fn owner_of_connection(user: Option<Credentials>) -> (u32, u32) {
+        let server = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = server.local_addr().unwrap();
+        let attempt = Description { user, ..Description::default() };
+        let stream = connect_at(&attempt, None, address.port()).unwrap();
+        assert_eq!(stream.peer_addr().unwrap(), address);
+        let socket = rustix::fs::fstat(&stream).unwrap();
+        (socket.st_uid, socket.st_gid)
+    }
+
+    #[test]
+    fn a_connection_needs_no_process() {
+        assert_eq!(owner_of_connection(None).0, rustix::process::geteuid().as_raw());
+    }
+
+    #[test]
+    fn a_connection_belongs_to_the_user_of_the_task() {
+        if !rustix::process::geteuid().is_root() {
+            return testkit::skip(testkit::needs::ROOT);
+        }
+        let user = Credentials { uid: 4001, gid: 4002, groups: Vec::new() };
+        assert_eq!(owner_of_connection(Some(user)), (4001, 4002));
+        assert_eq!(owner_of_connection(None).0, 0);
+    }
 }

@@ -11,6 +11,8 @@ use std::path::Path;
 
 use proto::supervisor::Description;
 
+use super::sock_diag;
+
 /// The state of a listening socket in `/proc/net/tcp`.
 const LISTEN: &str = "0A";
 
@@ -50,6 +52,14 @@ impl Listener {
 }
 
 fn at_port(port: u16) -> Vec<Listener> {
+    match sock_diag::listeners(port) {
+        Ok(all) => all.into_iter().map(|(address, inode)| Listener { address, inode }).collect(),
+        Err(_) => in_tables(port),
+    }
+}
+
+/// For a kernel without `tcp_diag`, and for a sandbox that forbids netlink.
+fn in_tables(port: u16) -> Vec<Listener> {
     let mut found = Vec::new();
     // The kernel may skip a line if another socket is closed during the read, so each table is read twice.
     for table in ["/proc/net/tcp", "/proc/net/tcp6"].repeat(2) {
@@ -98,7 +108,7 @@ fn socket_inodes(attempt: &Description) -> HashSet<u64> {
 
 #[cfg(test)]
 mod tests {
-    use std::net::TcpListener;
+    use std::net::{TcpListener, TcpStream};
 
     use super::*;
 
@@ -118,5 +128,23 @@ mod tests {
         };
         assert_eq!(found_with(format!("{}\n", std::process::id())), Some(address));
         assert_eq!(found_with(String::new()), None);
+    }
+
+    #[test]
+    fn netlink_lists_the_same_listeners_as_the_tables() {
+        for bound in ["127.0.1.1:0", "0.0.0.0:0", "[::1]:0", "[::]:0", "[::ffff:127.0.1.1]:0"] {
+            // IPv6 may be unavailable.
+            let Ok(server) = TcpListener::bind(bound) else { continue };
+            let address = server.local_addr().unwrap();
+            let _connection = TcpStream::connect(address).unwrap();
+            let inode = rustix::fs::fstat(&server).unwrap().st_ino;
+            let address = SocketAddr::new(address.ip().to_canonical(), address.port());
+
+            // Another test may have the same port at another address.
+            let mut listed = sock_diag::listeners(address.port()).unwrap();
+            listed.retain(|(other, _)| *other == address);
+            assert_eq!(listed, [(address, inode)]);
+            assert!(in_tables(address.port()).contains(&Listener { address, inode }));
+        }
     }
 }

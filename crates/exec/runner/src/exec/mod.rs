@@ -7,6 +7,7 @@
 mod command;
 pub mod connect;
 mod listener;
+mod sock_diag;
 mod streams;
 
 use std::fs::{self, File};
