@@ -23,6 +23,10 @@ const BATCH_ENTRIES_MAX: usize = 8_192;
 const BATCH_BYTES: u64 = 32 << 20;
 /// What has just been stored is still on its way to all holders. Only what takes longer is missing.
 const LAG_MAX: Duration = Duration::from_secs(5);
+/// Chunks that were needed within this time may be part of an upload that is being sent here.
+const RECENT_MS: u64 = 60_000;
+/// After so many pauses in a row without an arrival, nobody is sending them.
+const IDLE_PAUSES_MAX: u32 = 10;
 /// After so many rounds in a row that have failed, the failure is reported.
 const FAILURES_MAX: u32 = 3;
 /// The pause after a round grows with the time that it took, up to this.
@@ -145,13 +149,16 @@ impl Transfer {
         let _one = fetching.lock().unwrap_or_else(PoisonError::into_inner);
         let ours = self.repair.collection(self.kind);
         ours.retain_wanted(&mut entries);
-        while !entries.is_empty() {
-            self.repair.update(self.node, |source| {
-                source.is_copied &= self.begun.elapsed() < LAG_MAX;
-                source.set_collection(self.kind);
-                source.missing = entries.len() as u64;
-                source.missing_bytes = entries.iter().map(|entry| entry.bytes).sum();
+        if self.kind == Kind::Chunks {
+            wait_for_arrivals(&mut entries, |entries| {
+                self.report_missing(entries);
+                std::thread::sleep(INTERVAL);
+                ours.retain_wanted(entries);
             });
+        }
+
+        while !entries.is_empty() {
+            self.report_missing(&entries);
             let mut bytes = 0;
             let batch = entries.iter().take(BATCH_ENTRIES_MAX).take_while(|entry| {
                 bytes += entry.bytes;
@@ -165,7 +172,61 @@ impl Transfer {
         Ok(())
     }
 
+    fn report_missing(&self, entries: &[Entry]) {
+        self.repair.update(self.node, |source| {
+            source.is_copied &= self.begun.elapsed() < LAG_MAX;
+            source.set_collection(self.kind);
+            source.missing = entries.len() as u64;
+            source.missing_bytes = entries.iter().map(|entry| entry.bytes).sum();
+        });
+    }
+
     fn ask(&self, wanted: Wanted) -> EntryReader {
         EntryReader::open(&self.runtime, self.repair.this_node.dialer.clone(), self.node, wanted)
+    }
+}
+
+/// Returns once the missing entries no longer arrive by themselves. `pause` waits, and removes those
+/// that have.
+///
+/// A round often finds a large upload that its node is still sending to all holders. Fetching it too
+/// would transfer and write everything twice. A single batch is not worth the wait.
+fn wait_for_arrivals(missing: &mut Vec<Entry>, mut pause: impl FnMut(&mut Vec<Entry>)) {
+    let recent = missing.iter().filter(|entry| entry.age_ms < RECENT_MS);
+    if recent.map(|entry| entry.bytes).sum::<u64>() <= BATCH_BYTES {
+        return;
+    }
+
+    let mut idle_pauses = 0;
+    while !missing.is_empty() && idle_pauses < IDLE_PAUSES_MAX {
+        let before = missing.len();
+        pause(missing);
+        idle_pauses = if missing.len() < before { 0 } else { idle_pauses + 1 };
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// How many of these missing chunks are fetched, and after how many pauses, if so many arrive in each.
+    fn fetched_and_pauses(chunks: usize, age_ms: u64, arrivals: &[usize]) -> (usize, usize) {
+        let chunk = Entry { bytes: files::CHUNK_BYTES as u64, age_ms, ..Entry::default() };
+        let mut missing = vec![chunk; chunks];
+        let mut pauses = 0;
+        wait_for_arrivals(&mut missing, |missing| {
+            missing.drain(..arrivals.get(pauses).copied().unwrap_or(0));
+            pauses += 1;
+        });
+        (missing.len(), pauses)
+    }
+
+    #[test]
+    fn what_another_node_is_sending_is_not_fetched_too() {
+        assert_eq!(fetched_and_pauses(100, 0, &[50, 0, 0, 49, 1]), (0, 5));
+        assert_eq!(fetched_and_pauses(100, 0, &[30]), (70, 11), "its sender has failed");
+        assert_eq!(fetched_and_pauses(100, 0, &[]), (100, 10), "nobody sends it");
+        assert_eq!(fetched_and_pauses(100, RECENT_MS, &[]), (100, 0), "an old upload");
+        assert_eq!(fetched_and_pauses(16, 0, &[]), (16, 0), "a single batch");
     }
 }
