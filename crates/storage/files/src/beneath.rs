@@ -35,12 +35,26 @@ pub(crate) fn dir(top: BorrowedFd<'_>, path: &[u8]) -> Result<OwnedFd> {
     names.try_fold(first, |dir, name| step(dir.as_fd(), name))
 }
 
-/// Opens a file for reading. A pipe in its place must not block.
-pub(crate) fn file(top: BorrowedFd<'_>, path: &[u8]) -> Result<OwnedFd> {
-    let (parent, name) = split(path);
-    let flags =
-        OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::NOCTTY | OFlags::CLOEXEC;
-    openat(dir(top, parent)?, name, flags, Mode::empty())
+/// Opens files one after the other. Those in the same directory need only one call each.
+#[derive(Default)]
+pub(crate) struct Opener {
+    /// The directory of the last file, and its path.
+    last: Option<(Vec<u8>, OwnedFd)>,
+}
+
+impl Opener {
+    /// Opens a file for reading, always below the same `top`. A pipe in its place must not block.
+    pub(crate) fn file(&mut self, top: BorrowedFd<'_>, path: &[u8]) -> Result<OwnedFd> {
+        let (parent, name) = split(path);
+        let last = match self.last.take() {
+            Some(last) if last.0 == parent => last,
+            _ => (parent.to_vec(), dir(top, parent)?),
+        };
+        let (_, dir) = self.last.insert(last);
+        let flags =
+            OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::NOCTTY | OFlags::CLOEXEC;
+        openat(dir, name, flags, Mode::empty())
+    }
 }
 
 /// The directory of a path, and its last name.

@@ -46,7 +46,7 @@ impl Gathered {
     /// directories that the elements get too.
     pub fn scan(elements: &[(u32, Part)], dirs: &[(u32, String)]) -> Result<Gathered, Error> {
         let parts = Vec::from_iter(BTreeSet::from_iter(elements.iter().map(|(_, part)| part)));
-        let scanned = parallel::map(&parts, |part, _| {
+        let scanned = parallel::map(&parts, |part| {
             // A scan holds its directory open, so only what it has found is kept.
             let scan = Scan::upload(&part.path, &part.to)?;
             Ok((scan.places_of_upload(&part.path)?, scan.ignored.summary(), scan.stored.tree))

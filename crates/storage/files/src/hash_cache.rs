@@ -20,6 +20,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use bytes::Buf;
 
 use crate::chunk::{self, Hash};
+use crate::error::Error;
 
 const MAGIC: &[u8] = b"windlass hashes\x01";
 /// A file that has changed within this time is not remembered: it could change again and keep its times, which some
@@ -67,8 +68,8 @@ impl HashCache {
         &self,
         path: &[u8],
         meta: &Metadata,
-        compute: impl FnOnce() -> io::Result<Vec<Hash>>,
-    ) -> io::Result<Vec<Hash>> {
+        compute: impl FnOnce() -> Result<Vec<Hash>, Error>,
+    ) -> Result<Vec<Hash>, Error> {
         // File systems without real times, such as reproducible images, report 0 or 1.
         if meta.ctime() <= 1 || meta.ctime().max(meta.mtime()) >= self.settled_before {
             return compute();

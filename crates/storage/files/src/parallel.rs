@@ -7,19 +7,27 @@ use crate::error::Error;
 /// Enough to keep a disk, a connection and a CPU busy at once.
 const THREADS: usize = 4;
 
-/// Does `work` for each item, with a buffer that its thread keeps. Stops at the first error.
+/// Does `work` for each item, and stops at the first error.
 pub(crate) fn map<T: Sync, R: Send>(
     items: &[T],
-    work: impl Fn(&T, &mut Vec<u8>) -> Result<R, Error> + Sync,
+    work: impl Fn(&T) -> Result<R, Error> + Sync,
+) -> Result<Vec<R>, Error> {
+    map_with(items, |item, (): &mut ()| work(item))
+}
+
+/// The same with a value that each thread keeps from one item to the next, such as a buffer.
+pub(crate) fn map_with<T: Sync, S: Default, R: Send>(
+    items: &[T],
+    work: impl Fn(&T, &mut S) -> Result<R, Error> + Sync,
 ) -> Result<Vec<R>, Error> {
     let next = AtomicUsize::new(0);
     let some = || {
         let mut done = Vec::new();
-        let mut buffer = Vec::new();
+        let mut kept = S::default();
         loop {
             let at = next.fetch_add(1, Ordering::Relaxed);
             let Some(item) = items.get(at) else { return Ok(done) };
-            let result = work(item, &mut buffer);
+            let result = work(item, &mut kept);
             done.push((at, result.inspect_err(|_| next.store(items.len(), Ordering::Relaxed))?));
         }
     };

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, HashMap};
 use std::ffi::OsStr;
 use std::fs::File;
-use std::io::Read;
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{FileExt, MetadataExt};
@@ -17,6 +16,7 @@ use model::TaskFiles;
 use rustix::fs::{AtFlags, Dir, FileType, Stat, readlinkat, statat};
 use rustix::io::Errno;
 
+use crate::beneath::Opener;
 use crate::changes::{Change, Stamps};
 use crate::chunk::{self, CHUNK_BYTES, Hash};
 use crate::error::Error;
@@ -33,6 +33,9 @@ const VISITED_MAX: usize = 10 * tree::ENTRIES_MAX;
 /// The most bytes and entries that are kept because they have changed, without being named.
 const CHANGED_BYTES_MAX: u64 = 1 << 30;
 const CHANGED_ENTRIES_MAX: usize = 10_000;
+
+/// From this size on, several threads hash one file.
+const PARALLEL_BYTES_MIN: u64 = 16 << 20;
 
 const NOT_A_FILE: &str = "is neither a regular file nor a directory";
 
@@ -69,6 +72,13 @@ struct Top {
     dir: OwnedFd,
     /// The user who must own the files, if they are read with other rights than that user's.
     owner: Option<u32>,
+}
+
+/// What a thread keeps from one file to the next.
+#[derive(Default)]
+struct Reader {
+    opener: Opener,
+    buffer: Vec<u8>,
 }
 
 /// Paths below the top, and what they are; unknown if they may not be read.
@@ -163,8 +173,8 @@ impl Scan {
     ) -> Result<Scan, Error> {
         let found = found.into_iter().collect::<Vec<_>>();
         let total = AtomicU64::new(0);
-        let entries = parallel::map(&found, |(path, kind), buffer| {
-            let entry = top.entry(path, *kind, &place(path), &total, cache, buffer);
+        let entries = parallel::map_with(&found, |(path, kind), reader| {
+            let entry = top.entry(path, *kind, &place(path), &total, cache, reader);
             tree::check_size(0, total.load(Ordering::Relaxed))?;
             match entry {
                 Ok(_) | Err(Error::Invalid(_)) => Ok(entry),
@@ -225,7 +235,8 @@ impl Scan {
         }
         let (path, offset) = self.places.get(hash).ok_or(Error::Missing)?;
         let mut chunk = vec![0; bytes];
-        let read = self.top.open(path)?.0.read_exact_at(&mut chunk, *offset);
+        let (file, _) = self.top.open(path, &mut Opener::default())?;
+        let read = file.read_exact_at(&mut chunk, *offset);
         read.map(|()| chunk.into()).map_err(|error| Error::io("read", path, error))
     }
 }
@@ -254,17 +265,23 @@ fn add_changes(mut changes: Vec<Change>, found: &mut Found) -> Option<String> {
 }
 
 fn hash_file(
-    file: File,
-    meta: &std::fs::Metadata,
+    file: &File,
+    path: &[u8],
+    bytes: u64,
     buffer: &mut Vec<u8>,
-) -> std::io::Result<Vec<Hash>> {
-    let mut chunks = Vec::new();
-    for size in chunk::sizes(meta.len()) {
+) -> Result<Vec<Hash>, Error> {
+    let hash_chunk = |&(offset, size): &(u64, usize), buffer: &mut Vec<u8>| {
         buffer.resize(buffer.len().max(size), 0);
-        (&file).read_exact(&mut buffer[..size])?;
-        chunks.push(chunk::hash(&buffer[..size]));
+        let read = file.read_exact_at(&mut buffer[..size], offset);
+        read.map_err(|error| Error::io("read", path, error))?;
+        Ok(chunk::hash(&buffer[..size]))
+    };
+
+    let chunks = Vec::from_iter((0..).step_by(CHUNK_BYTES).zip(chunk::sizes(bytes)));
+    if bytes >= PARALLEL_BYTES_MIN {
+        return parallel::map_with(&chunks, hash_chunk);
     }
-    Ok(chunks)
+    chunks.iter().map(|chunk| hash_chunk(chunk, buffer)).collect()
 }
 
 /// Whether a path matches a text with `*`, `?` or `[`; `None` for a path without them.
@@ -334,22 +351,23 @@ impl Top {
         to: &[u8],
         total: &AtomicU64,
         cache: Option<&HashCache>,
-        buffer: &mut Vec<u8>,
+        reader: &mut Reader,
     ) -> Result<(Entry, Option<Attributes>), Error> {
         let (entry, attributes) = match kind {
             FileType::Directory => (Entry::Dir, self.attributes(path)?),
             FileType::Symlink => (self.link(path)?, self.attributes(path)?),
             FileType::RegularFile => {
-                let (file, meta) = self.open(path)?;
+                // On NFS only opening a file makes sure that its times are the current ones.
+                let (file, meta) = self.open(path, &mut reader.opener)?;
                 if meta.len() > tree::BYTES_MAX {
                     return Err(Error::invalid(path, "has more than 100 GiB"));
                 }
                 tree::check_size(0, total.fetch_add(meta.len(), Ordering::Relaxed) + meta.len())?;
+                let mut hash = || hash_file(&file, path, meta.len(), &mut reader.buffer);
                 let chunks = match cache {
-                    Some(cache) => cache.chunks(path, &meta, || hash_file(file, &meta, buffer)),
-                    None => hash_file(file, &meta, buffer),
+                    Some(cache) => cache.chunks(path, &meta, hash)?,
+                    None => hash()?,
                 };
-                let chunks = chunks.map_err(|error| Error::io("read", path, error))?;
                 let is_executable = meta.mode() & 0o100 != 0;
                 let attributes =
                     Attributes::new(meta.mode(), meta.mtime(), meta.mtime_nsec() as u32);
@@ -365,10 +383,9 @@ impl Top {
         Ok((entry, attributes))
     }
 
-    fn open(&self, path: &[u8]) -> Result<(File, std::fs::Metadata), Error> {
-        let file = File::from(
-            beneath::file(self.dir.as_fd(), path).map_err(|error| unreadable(path, error))?,
-        );
+    fn open(&self, path: &[u8], opener: &mut Opener) -> Result<(File, std::fs::Metadata), Error> {
+        let opened = opener.file(self.dir.as_fd(), path);
+        let file = File::from(opened.map_err(|error| unreadable(path, error))?);
         let meta = file.metadata().map_err(|error| Error::io("read", path, error))?;
         match (meta.is_file(), self.owner.is_none_or(|owner| owner == meta.uid())) {
             (false, _) => Err(Error::invalid(path, NOT_A_FILE)),

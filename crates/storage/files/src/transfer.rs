@@ -42,7 +42,7 @@ pub fn push_chunks(
             }
             Ok(content)
         };
-        parallel::map(&batches(&lacking), |batch, _| {
+        parallel::map(&batches(&lacking), |batch| {
             sink.put(batch.iter().map(read_unchanged).collect::<Result<_, _>>()?)
         })?;
 
@@ -63,7 +63,7 @@ pub fn pull(id: Hash, source: &dyn Source, store: &Store) -> Result<StoredTree, 
     let lacking = lacks(store, stored.all_chunks())?;
     let owner = store.owner_of(&id);
     let sink = store.sink_for(&owner);
-    parallel::map(&batches(&lacking), |batch, _| {
+    parallel::map(&batches(&lacking), |batch| {
         sink.put(source.get(&batch.iter().map(|(hash, _)| *hash).collect::<Vec<_>>())?)
     })?;
     if lacks(store, lacking)?.is_empty() { Ok(stored) } else { Err(Error::Missing) }

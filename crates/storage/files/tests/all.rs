@@ -4,7 +4,7 @@
 #![allow(clippy::unwrap_used)]
 
 use std::fs;
-use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
+use std::os::unix::fs::{FileExt, MetadataExt, PermissionsExt, symlink};
 use std::path::Path;
 use std::sync::atomic::{AtomicIsize, Ordering};
 use std::time::{Duration, SystemTime};
@@ -215,6 +215,24 @@ fn an_interrupted_upload_goes_on_where_it_stopped() {
     let again = store(&stored, u64::MAX);
     assert!((1..13 << 20).contains(&send(&scan, &again).unwrap()));
     assert!(!stored.path().join("7.new").exists());
+}
+
+#[test]
+fn the_chunks_of_a_file_that_several_threads_hash_stay_in_order() {
+    let from = dir(&[("a/same", "one"), ("a/b/same", "two"), ("same", "three")]);
+    let file = fs::File::create(from.path().join("large")).unwrap();
+    for chunk in 0..10 {
+        file.write_all_at(&[chunk as u8 + 1], chunk * CHUNK_BYTES as u64).unwrap();
+    }
+
+    let scan = Scan::upload(from.path(), "").unwrap();
+    for path in ["a/b/same", "a/same", "large", "same"] {
+        let content = fs::read(from.path().join(path)).unwrap();
+        let Some(Entry::File { chunks, .. }) = scan.stored.tree.get(path.as_bytes()) else {
+            panic!("{path}")
+        };
+        assert_eq!(*chunks, Vec::from_iter(content.chunks(CHUNK_BYTES).map(files::hash)), "{path}");
+    }
 }
 
 #[test]
