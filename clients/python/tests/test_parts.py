@@ -6,6 +6,7 @@ import math
 import os
 import pickle
 import sys
+import tracemalloc
 import types
 from pathlib import Path, PurePosixPath, PureWindowsPath
 from unittest import mock
@@ -20,8 +21,11 @@ from windlass.bundle import Upload
 from windlass.excluded.select import Selector
 from windlass.joblib_backend import _Backend
 from windlass.memmaps import Memmaps
-from windlass.remote import serve
+from windlass.remote import serve, wire
+from windlass.remote.state import Globals
+from windlass.runner import Call
 from windlass.warm.faults import Faults
+from windlass.warm.pieces import Piece, Pieces
 from windlass.warm.worker import Worker
 
 
@@ -203,3 +207,34 @@ def test_dask_stores_only_into_a_target_that_is_no_copy():
             ones.store(target, lock=False, scheduler=Elsewhere())
     ones.store(InFiles(), lock=False, scheduler=Elsewhere())
     assert numpy.load("2.npy").tolist() == [1, 1]
+
+
+def pickled(chunk: list[Call]) -> list[bytes]:
+    parts = Pieces().pickle(max, chunk, copies.Pickler)
+    return [part.data if isinstance(part, Piece) else part for part in parts]
+
+
+def test_a_long_chunk_takes_no_more_pickles_than_a_short_one() -> None:
+    def pickles(calls: int) -> int:
+        chunk: list[Call] = [((number, "x"), {"key": [number]}) for number in range(calls)]
+        with mock.patch.object(copies.Pickler, "dump", autospec=True) as dump:
+            dump.side_effect = pickle.Pickler.dump
+            parts = pickled(chunk)
+        _, loaded = serve._load(wire.CALL, 0, parts, Globals())
+        assert [(tuple(args), kwargs) for args, kwargs in loaded] == chunk
+        return dump.call_count
+
+    assert pickles(20_000) == pickles(2)
+
+
+def test_a_worker_copies_a_large_argument_once() -> None:
+    data = os.urandom(10_000_000)
+    parts = pickled([((data,), {})])
+    tracemalloc.start()
+    try:
+        _, [(args, _)] = serve._load(wire.CALL, 0, parts, Globals())
+        _, peak = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert args == [data]
+    assert peak < 1.5 * len(data)

@@ -111,7 +111,7 @@ class Executor(concurrent.futures.Executor):
         """
         if chunksize < 1:
             raise ValueError("chunksize must be at least 1")
-        calls: Iterator[Call] = ((args, {}) for args in zip(*iterables, strict=False))
+        calls: Iterator[Call] = zip(zip(*iterables, strict=False), itertools.repeat({}))
         chunks = list(iter(lambda: list(itertools.islice(calls, chunksize)), []))
         if not chunks:
             return iter(())

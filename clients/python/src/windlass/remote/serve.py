@@ -18,6 +18,7 @@ import time
 from typing import Any
 
 from . import calling, wire
+from .joined import joined
 from .notes import Notes
 from .state import Globals
 
@@ -177,9 +178,10 @@ class _Server:
 
 
 def _load(kind: int, done: int, parts: list[bytes], kept: Globals) -> tuple[Any, Any]:
-    load = kept.loader(b"".join(parts))
-    function, shapes = load(), load()
-    chunk = [([load() for _ in range(count)], {name: load() for name in names}) for count, names in shapes]
+    load = kept.loader(joined(parts))
+    function, (count, names) = load(), load()
+    first = [load() for _ in range(count)], {name: load() for name in names}
+    chunk = [first, *load()]
     if kind == wire.INITIALIZE:
         function = functools.partial(_for_its_effect, function)
     return function, chunk[done:]

@@ -7,10 +7,9 @@ pool, and those that the initializer has used or set are not overwritten.
 
 from __future__ import annotations
 
-import io
 import pickle
 from collections.abc import Callable
-from typing import Any
+from typing import IO, Any
 
 
 class Globals:
@@ -19,7 +18,7 @@ class Globals:
         #: The names that stay, by module; None until the initializer has returned.
         self._kept: dict[str, set[str]] | None = None
 
-    def loader(self, data: bytes) -> Callable[[], Any]:
+    def loader(self, file: IO[bytes]) -> Callable[[], Any]:
         """Returns what loads one pickle after the other."""
         replacements = {"_make_function": self._make, "_function_setstate": self._fill}
 
@@ -30,7 +29,7 @@ class Globals:
                 return replacements[name](found) if is_replaced else found
 
         is_plain = self._kept == {}
-        return (pickle.Unpickler if is_plain else Unpickler)(io.BytesIO(data)).load
+        return (pickle.Unpickler if is_plain else Unpickler)(file).load
 
     def keep(self) -> None:
         """Notes that the initializer has returned."""

@@ -39,11 +39,14 @@ class Pieces:
         sink = _Sink(self)
         dump = pickler(sink, 5).dump
         dump(function)
-        dump([(len(args), list(kwargs)) for args, kwargs in chunk])
-        # One by one, so that the frames of an argument do not depend on the length of those before it.
-        for args, kwargs in chunk:
-            for value in (*args, *kwargs.values()):
-                dump(value)
+
+        # The arguments of the first call go one by one, so that the frames of one do not depend on the
+        # length of those before it. What all calls share is among them.
+        args, kwargs = chunk[0]
+        dump((len(args), list(kwargs)))
+        for value in (*args, *kwargs.values()):
+            dump(value)
+        dump(chunk[1:])
         return sink.finish()
 
     def find(self, data: bytes | memoryview) -> Piece:
