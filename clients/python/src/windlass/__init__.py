@@ -22,6 +22,7 @@ from .errors import (
 )
 from .executor import Executor
 from .future import Future
+from .listing import RunSummary
 from .run import End, Output, Run
 from .version import __version__ as __version__
 
@@ -42,6 +43,7 @@ __all__ = [
     "RemoteTraceback",
     "ResultRemoved",
     "Run",
+    "RunSummary",
     "TaskError",
     "TimedOut",
     "Unreachable",

@@ -7,10 +7,11 @@ import os
 import urllib.parse
 import uuid
 import warnings
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from datetime import datetime, timedelta
 from typing import Any
 
-from . import jobs
+from . import jobs, listing
 from .run import Run
 from .target import StrPath, Target
 from .transport import Request, Transport
@@ -94,6 +95,44 @@ class Client:
         headers = {"windlass-owner": _login().encode(errors="replace").decode("latin-1")}
         found = self._transport.call(Request("GET", path, {"purpose": "depend"}, headers), json.load)
         return Run(self._transport, found["run"]["run"], self._actor)
+
+    def runs(
+        self,
+        *,
+        all: bool = False,
+        state: str | Sequence[str] | None = None,
+        name: str | None = None,
+        owner: str | None = None,
+        labels: Mapping[str, str] | None = None,
+        since: datetime | timedelta | None = None,
+        until: datetime | timedelta | None = None,
+        exit_code: int | None = None,
+        limit: int | None = None,
+    ) -> Iterator[listing.RunSummary]:
+        """Yields the runs that match all filters, latest first, as `windlass ps` lists them.
+
+        Runs that have ended are included with `all`, a final `state`, `since`, `until` or `exit_code`.
+        `since` selects runs that had not ended before that time, and `until` those submitted before it;
+        a `timedelta` means that long ago. For your own runs, pass `owner=client.owner`.
+        """
+        # The node would take an empty value for no filter at all.
+        for what, value in {"state": state, "name": name, "owner": owner}.items():
+            if value is not None and not value:
+                raise ValueError(f"`{what}` is empty; leave it out to select all runs")
+        if limit is not None and limit < 0:
+            raise ValueError("`limit` must not be negative")
+
+        query = {
+            "all": "true" if all else None,
+            "state": state,
+            "name": name,
+            "owner": owner,
+            "label": [f"{key}={value}" for key, value in (labels or {}).items()],
+            "since": listing.instant(since),
+            "until": listing.instant(until),
+            "exit_code": exit_code,
+        }
+        return listing.summaries(self._transport, query, limit)
 
     def ticks(
         self,

@@ -59,6 +59,11 @@ fn the_client_submits_and_follows_runs() {
 }
 
 #[test]
+fn the_client_lists_runs() {
+    pytest("test_listing.py");
+}
+
+#[test]
 fn uploads_exclude_the_same_files_as_the_command_line() {
     testkit::needs::programs(&["git"]);
     pytest("test_uploads.py");
