@@ -83,5 +83,7 @@ pub use generated::windlass::v1 as api;
 /// The version of the protocol between daemon and supervisor, raised when a message changes its
 /// meaning.
 pub const SUPERVISOR_VERSION: u32 = 2;
+/// The most ids in one request that changes runs.
+pub const CHANGED_IDS_MAX: usize = 100_000;
 /// The descriptors of all packages, for gRPC reflection.
 pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/windlass.bin"));

@@ -120,6 +120,9 @@ fn rule(name: &str) -> Rule {
 pub struct Approve {
     /// The name of the task. It may be left out if only one waits for an approval.
     pub task: Option<String>,
+    /// With `-` in the path: the runs to change.
+    #[schema(min_items = 1, max_items = 100_000)]
+    pub ids: Option<Vec<String>>,
     /// A human-readable reason.
     #[schema(max_length = 1000)]
     pub reason: Option<String>,

@@ -9,6 +9,9 @@ use crate::dependencies::After;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Hold {
+    /// With `-` in the path: the runs to change.
+    #[schema(min_items = 1, max_items = 100_000)]
+    pub ids: Option<Vec<String>>,
     /// A human-readable reason.
     #[schema(max_length = 1000)]
     pub reason: Option<String>,
@@ -20,6 +23,9 @@ pub struct Hold {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Release {
+    /// With `-` in the path: the runs to change.
+    #[schema(min_items = 1, max_items = 100_000)]
+    pub ids: Option<Vec<String>>,
     /// A human-readable reason.
     #[schema(max_length = 1000)]
     pub reason: Option<String>,
@@ -35,6 +41,9 @@ pub struct SetPriority {
     // Optional only here: without a body there is none, and 0 would be a valid priority.
     #[schema(value_type = u32, maximum = 100, example = 80)]
     pub priority: Option<u32>,
+    /// With `-` in the path: the runs to change.
+    #[schema(min_items = 1, max_items = 100_000)]
+    pub ids: Option<Vec<String>>,
     /// A human-readable reason.
     #[schema(max_length = 1000)]
     pub reason: Option<String>,
@@ -49,6 +58,9 @@ pub struct SetTimeout {
     /// How long an attempt may run from its start, in milliseconds; 0 for no limit.
     #[schema(value_type = u64, example = 7_200_000)]
     pub timeout_ms: Option<u64>,
+    /// With `-` in the path: the runs to change.
+    #[schema(min_items = 1, max_items = 100_000)]
+    pub ids: Option<Vec<String>>,
     /// A human-readable reason.
     #[schema(max_length = 1000)]
     pub reason: Option<String>,

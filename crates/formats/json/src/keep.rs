@@ -9,6 +9,9 @@ use utoipa::ToSchema;
 pub struct KeepRun {
     /// The usual retention applies again.
     pub undo: bool,
+    /// With `-` in the path: the runs to change.
+    #[schema(min_items = 1, max_items = 100_000)]
+    pub ids: Option<Vec<String>>,
     /// A human-readable reason.
     #[schema(max_length = 1000)]
     pub reason: Option<String>,

@@ -97,6 +97,9 @@ pub struct Cancel {
     pub select: Option<String>,
     /// A whole run loses its `finally` tasks too.
     pub force: bool,
+    /// With `-` in the path: the runs to change.
+    #[schema(min_items = 1, max_items = 100_000)]
+    pub ids: Option<Vec<String>>,
     /// A human-readable reason.
     #[schema(max_length = 1000)]
     pub reason: Option<String>,

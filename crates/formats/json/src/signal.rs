@@ -41,6 +41,9 @@ pub struct Signal {
     /// Only this part of the run, such as `main[3-7]`.
     #[schema(example = "main[3-7]")]
     pub select: Option<String>,
+    /// With `-` in the path: the runs to change.
+    #[schema(min_items = 1, max_items = 100_000)]
+    pub ids: Option<Vec<String>>,
     /// A human-readable reason.
     #[schema(max_length = 1000)]
     pub reason: Option<String>,
@@ -55,6 +58,9 @@ pub struct Requeue {
     /// Only this part of the run, such as `main[3-7]`.
     #[schema(example = "main[3-7]")]
     pub select: Option<String>,
+    /// With `-` in the path: the runs to change.
+    #[schema(min_items = 1, max_items = 100_000)]
+    pub ids: Option<Vec<String>>,
     /// A human-readable reason.
     #[schema(max_length = 1000)]
     pub reason: Option<String>,

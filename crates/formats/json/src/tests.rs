@@ -278,13 +278,16 @@ fn the_documentation_matches_the_types() {
         value(Ends { ended: vec![EndedOf { id: "1".into(), end }] }),
         value(Cancellation::from(&api::CancelResponse {
             canceled: vec![api::Canceled::default()],
-            other_owners: Vec::new(),
+            ..Default::default()
         })),
-        value(HeldRuns { held: vec![(&api::HeldRun::default()).into()], other_owners: Vec::new() }),
-        value(ReleasedRuns {
-            released: vec![(&api::ReleasedRun::default()).into()],
-            other_owners: Vec::new(),
-        }),
+        value(HeldRuns::from(&api::HoldRunsResponse {
+            held: vec![api::HeldRun::default()],
+            ..Default::default()
+        })),
+        value(ReleasedRuns::from(&api::ReleaseRunsResponse {
+            released: vec![api::ReleasedRun::default()],
+            ..Default::default()
+        })),
         value(PrioritySet::from(&api::SetPriorityResponse::default())),
         value(Nodes::from(&proto::api::ListNodesResponse {
             nodes: vec![node],

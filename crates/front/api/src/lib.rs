@@ -46,7 +46,7 @@ pub fn serve(
 ) -> BoxFuture<'static, Result<(), Error>> {
     let tokens = Arc::new(handle.clone());
     let logins = Arc::new(auth::logins::Logins::new(handle.clone(), config.token.clone()));
-    let service = Arc::new(calls::Service { handle, logins });
+    let service = Arc::new(calls::Service::new(handle, logins));
     Box::pin(server::serve(listener, service, config, tokens, shutdown))
 }
 

@@ -9,6 +9,7 @@ pub mod exec;
 pub mod failure;
 mod handshake;
 pub mod home;
+pub mod many;
 mod other_nodes;
 pub mod pin;
 mod resend;

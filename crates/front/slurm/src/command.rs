@@ -11,7 +11,7 @@ use client::failure::Failure;
 use client::retry::Retry;
 use client::{Client, Target};
 use model::Hint;
-use proto::api::RunOwner;
+use proto::api::{RefusedId, RunOwner};
 use task_variables::slurm::ALLOCATION;
 use tonic::Status;
 
@@ -84,6 +84,19 @@ pub(crate) fn warn_of_owners(command: &str, runs: &[RunOwner]) {
     for RunOwner { run, owner } in runs {
         warn(command, &format!("job {run} belongs to `{owner}`"));
     }
+}
+
+/// Reports each id that was refused in a request for many, and returns the exit code. `what` names the action on an id.
+pub(crate) fn report_refused(
+    command: &str,
+    refused: &[RefusedId],
+    what: impl Fn(&str) -> String,
+) -> u8 {
+    let mut exit = 0;
+    for one in refused {
+        exit = report(command, &client::many::failure(&what(&one.id), one));
+    }
+    exit
 }
 
 /// Reads the command line, and the flags that variables stand for unless it has them too.

@@ -3,19 +3,19 @@
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 
-use client::Client;
 use client::failure::Failure;
+use client::{Client, many};
 use model::{RunSelector, Selector};
+use proto::CHANGED_IDS_MAX;
 use proto::api::{CancelRequest, ListSlurmJobsRequest, SignalElementsRequest};
 use proto::job::SignalTarget;
+use tonic::Status;
 
-use crate::command::{GetContext, call, parse, report, warn_of_owners};
+use crate::command::{GetContext, call, parse, report, report_refused, warn_of_owners};
 use crate::forms::ids;
 use crate::rows::{self, Filter, PENDING, Row};
 use crate::squeue;
 
-/// Ids that one request may name.
-const IDS_MAX: usize = 100;
 const KILL: u8 = 9;
 
 #[derive(clap::Args, Debug)]
@@ -116,21 +116,22 @@ pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u
     } else {
         SignalTarget::Steps
     };
-    for id in ids {
+    for some in ids.chunks(CHANGED_IDS_MAX) {
+        let (id, ids) = many::id_or_ids(some);
         let request = SignalElementsRequest {
-            id: id.clone(),
+            id,
+            ids,
             signal: signal.into(),
             to: to.into(),
             actor: context.actor(),
             ..Default::default()
         };
         // A failed request is not repeated, since the signal may have arrived.
-        match client.rpc.signal_elements(request).await {
-            Ok(answer) => warn_of_owners("scancel", &answer.get_ref().other_owners),
-            Err(status) => {
-                exit = report("scancel", &client.failure(&format!("signal {id}"), &status))
-            }
-        }
+        let answer = client.rpc.signal_elements(request).await;
+        let what = format!("signal {}", many::listed(some));
+        let answer = answer.map_err(|status| client.failure(&what, &status))?.into_inner();
+        warn_of_owners("scancel", &answer.other_owners);
+        exit = exit.max(report_refused("scancel", &answer.refused, |id| format!("signal {id}")));
     }
     Ok(exit)
 }
@@ -155,42 +156,33 @@ fn targets(
     Ok([ids, missing].map(|some| some.iter().map(Selector::to_string).collect()).into())
 }
 
-/// Cancels in batches. One bad id fails its whole batch, whose ids are then tried one by one.
+/// Cancels these jobs, and reports those that were refused. One that no longer exists is no error.
 pub(crate) async fn cancel(
     client: &mut Client,
     ids: &[String],
     actor: &str,
 ) -> Result<u8, Failure> {
-    let mut send = async |ids: &[String]| {
+    let mut exit = 0;
+    for some in ids.chunks(CHANGED_IDS_MAX) {
         let request = CancelRequest {
-            ids: ids.to_vec(),
+            ids: some.to_vec(),
+            keep_going: true,
             actor: actor.to_owned(),
             ..CancelRequest::default()
         };
-        call(client, &format!("cancel {}", ids.join(" ")), async |client| {
-            client.rpc.cancel(request.clone()).await
-        })
-        .await
-        .map(|answer| warn_of_owners("scancel", &answer.get_ref().other_owners))
-    };
-
-    let mut exit = 0;
-    for some in ids.chunks(IDS_MAX) {
-        match send(some).await {
-            Ok(()) => continue,
-            Err(failure) if failure.exit == client::failure::exit::UNREACHABLE => {
-                return Err(failure);
+        // A second cancel does no harm, so the whole request is repeated for a temporary refusal.
+        let send = async |client: &mut Client| {
+            let answer = client.rpc.cancel(request.clone()).await?.into_inner();
+            match answer.refused.iter().find(|refused| refused.is_temporary) {
+                Some(refused) => Err(Status::unavailable(refused.detail.clone())),
+                None => Ok(answer),
             }
-            Err(_) => {}
-        }
+        };
+        let mut answer = call(client, &format!("cancel {}", many::listed(some)), send).await?;
 
-        for one in some.chunks(1) {
-            if let Err(failure) = send(one).await
-                && failure.missing.is_none()
-            {
-                exit = report("scancel", &failure);
-            }
-        }
+        warn_of_owners("scancel", &answer.other_owners);
+        answer.refused.retain(|refused| refused.missing.is_empty());
+        exit = exit.max(report_refused("scancel", &answer.refused, |id| format!("cancel {id}")));
     }
     Ok(exit)
 }

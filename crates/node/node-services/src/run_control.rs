@@ -65,8 +65,9 @@ impl RunControl<'_> {
         }
 
         let mut sum = Canceled { id: id.to_owned(), ..Canceled::default() };
+        let selected: u64 = resolved.tasks.iter().map(|(_, ordinals)| ordinals.len()).sum();
         if resolved.ended.is_some() {
-            sum.already_ended = resolved.tasks.iter().map(|(_, ordinals)| ordinals.len()).sum();
+            sum.already_ended = selected;
             return Ok(sum);
         }
 
@@ -77,8 +78,11 @@ impl RunControl<'_> {
                     sum.stopping += stopping;
                     sum.already_ended += already_ended;
                 }
-                // The run ended after it was looked up.
-                Err(Refused::NotFound(..)) => {}
+                // The run ended after it was looked up, perhaps with another one of the same request.
+                Err(Refused::NotFound(..)) => {
+                    sum.already_ended = selected.saturating_sub(sum.ended + sum.stopping);
+                    break;
+                }
                 Ok(other) => return Err(unexpected(other)),
                 Err(refused) => return Err(refused),
             }

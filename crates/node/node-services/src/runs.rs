@@ -130,23 +130,19 @@ impl Runs<'_> {
         Ok(self.history.resolve(&view, id).await?.spec)
     }
 
-    /// The runs that are not the observer's own, among those that these ids refer to. An id without
-    /// a run is left out, since the change that follows reports that.
-    pub async fn other_owners(
+    /// The run that `id` refers to, unless it is the observer's own. An id without a run gives `None`
+    /// too, since the change that follows reports that.
+    pub async fn other_owner(
         &self,
         observer: &Observer,
-        ids: &[String],
-    ) -> Result<Vec<RunOwner>, Refused> {
+        id: &str,
+    ) -> Result<Option<RunOwner>, Refused> {
         let view = self.state.view().await?;
-        let mut others = Vec::new();
-        for id in ids {
-            let Ok(resolved) = self.history.resolve(&view, id).await else { continue };
-            let run = RunOwner { run: resolved.run.0, owner: resolved.spec.owner.clone() };
-            if observer.owner != run.owner && !others.contains(&run) {
-                others.push(run);
-            }
+        let Ok(resolved) = self.history.resolve(&view, id).await else { return Ok(None) };
+        if observer.owner == resolved.spec.owner {
+            return Ok(None);
         }
-        Ok(others)
+        Ok(Some(RunOwner { run: resolved.run.0, owner: resolved.spec.owner.clone() }))
     }
 
     /// Replaces `last` or a name in `id` by the number of the run that it means to the observer.

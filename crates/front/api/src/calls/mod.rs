@@ -11,6 +11,8 @@ pub(crate) mod runs;
 pub(crate) mod transfer;
 pub(crate) mod watch;
 
+use std::sync::Arc;
+
 use model::{JobSpec, Purpose, Role, Selector};
 use node_services::SnapshotStream;
 use node_services::query::{NamedRuns, Outline, RunDetail};
@@ -18,23 +20,37 @@ use node_services::{Handle, Refused, Submitted};
 use proto::api::*;
 
 use crate::auth::caller::Caller;
+use crate::auth::logins::Logins;
 use crate::calls::runs::filter;
+use crate::calls::runs::many::CommitSlots;
 use crate::reply::refusal::invalid;
 
 /// The limit for requests that give none.
 const LIMIT_DEFAULT: u32 = 100;
 /// The maximum number of runs or elements in one response, so that it fits into a gRPC message.
 const LIMIT_MAX: u32 = 10_000;
-/// The maximum number of ids in one request.
-const IDS_MAX: usize = 100;
 
 /// Implements the calls for one node.
 pub(crate) struct Service {
     pub(crate) handle: Handle,
-    pub(crate) logins: std::sync::Arc<crate::auth::logins::Logins>,
+    pub(crate) logins: Arc<Logins>,
+    commit_slots: CommitSlots,
 }
 
 impl Service {
+    pub(crate) fn new(handle: Handle, logins: Arc<Logins>) -> Service {
+        Service { handle, logins, commit_slots: CommitSlots::new() }
+    }
+
+    /// The same calls, which read this node's state without asking the leader.
+    pub(crate) fn stale(&self) -> Service {
+        Service {
+            handle: self.handle.stale(),
+            logins: self.logins.clone(),
+            commit_slots: self.commit_slots.clone(),
+        }
+    }
+
     pub(crate) async fn submit(
         &self,
         caller: &Caller,
@@ -92,35 +108,6 @@ impl Service {
         };
         convert::accept_job(caller, job)?;
         self.authorize_run(caller, job).await
-    }
-
-    pub(crate) async fn cancel(
-        &self,
-        caller: &Caller,
-        request: CancelRequest,
-    ) -> Result<CancelResponse, Refused> {
-        let CancelRequest { ids, reason, actor, force } = request;
-        let caller = &caller.acting_as(&actor);
-        if caller.narrowing.jobs.is_empty() {
-            caller.require_submitter_or_task("cancel a run")?;
-        }
-        let cause = caller.cause(&actor, reason)?;
-        let ids = checked_ids(ids)?;
-        let mut found = Vec::new();
-        for id in &ids {
-            found.push(self.locate_to_cancel(caller, id).await?);
-        }
-        let other_owners = self.other_owners(caller, &found).await?;
-
-        let handle = self.handle_for(caller);
-        let mut canceled = Vec::new();
-        for (found, id) in found.into_iter().zip(ids) {
-            canceled.push(Canceled {
-                id,
-                ..handle.run_control().cancel(&found, cause.clone(), force).await?
-            });
-        }
-        Ok(CancelResponse { canceled, other_owners })
     }
 
     pub(crate) async fn list_runs(
@@ -221,29 +208,6 @@ impl Service {
         Ok(running)
     }
 
-    /// The id to go on with, if the caller may cancel its run. A task may cancel only the children of its own.
-    async fn locate_to_cancel(&self, caller: &Caller, id: &str) -> Result<String, Refused> {
-        let (_, found) = self.locate_for(caller, id, Purpose::Change).await?;
-        if caller.may_change_all() {
-            return Ok(found);
-        }
-        let job = self.handle.runs().job_spec(&found).await?;
-        if caller.owner != job.owner && self.waits_for(caller, &found).await {
-            return Ok(found);
-        }
-        if !caller.narrowing.has_job(&job.namespace, &job.name) {
-            caller.require_submitter_or_task("cancel a run")?;
-        }
-        caller.require_owner(&job.owner, "cancel another user's run")?;
-        let run_of = |task: model::Parent| task.attempt.element.run;
-        match caller.parent().map(run_of) {
-            Some(own) if job.graph.parent.map(run_of) != Some(own) => Err(Refused::forbidden(
-                format!("`{id}` is not a child of run {own}, so its tasks cannot cancel it"),
-            )),
-            _ => Ok(found),
-        }
-    }
-
     /// A handle that attributes changes to the caller, for the audit and traces.
     pub(crate) fn handle_for(&self, caller: &Caller) -> Handle {
         let token = caller.token.as_deref().unwrap_or_default();
@@ -252,9 +216,9 @@ impl Service {
 }
 
 /// Checks that the ids are valid and not too many.
-pub(crate) fn checked_ids(ids: Vec<String>) -> Result<Vec<String>, Refused> {
-    if ids.is_empty() || ids.len() > IDS_MAX {
-        return Err(invalid(format!("ids: {} given, 1 to {IDS_MAX} are allowed", ids.len())));
+pub(crate) fn checked_ids(ids: Vec<String>, most: usize) -> Result<Vec<String>, Refused> {
+    if ids.is_empty() || ids.len() > most {
+        return Err(invalid(format!("ids: {} given, 1 to {most} are allowed", ids.len())));
     }
     for id in &ids {
         Selector::parse(id)?;

@@ -14,6 +14,9 @@ use crate::calls::transfer::upload::upload;
 use crate::calls::{checked_ids, watch};
 use crate::reply::streams::{ResponseStream, stream_response};
 
+/// The most ids that one call waits for.
+const AWAITED_IDS_MAX: usize = 100;
+
 impl Grpc {
     pub(super) async fn run(
         &self,
@@ -39,7 +42,7 @@ impl Grpc {
     ) -> Result<Response<ResponseStream<WaitEvent>>, Status> {
         let (caller, request) = unpack(request)?;
         caller.require_role(Role::Viewer, "wait for a run").map_err(refused)?;
-        let mut ids = checked_ids(request.ids).map_err(refused)?;
+        let mut ids = checked_ids(request.ids, AWAITED_IDS_MAX).map_err(refused)?;
         for id in &mut ids {
             let located = self.service.locate_for(&caller, id, Purpose::Depend).await;
             (_, *id) = located.map_err(refused)?;

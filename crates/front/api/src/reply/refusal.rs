@@ -3,6 +3,7 @@
 use http::StatusCode;
 use model::{Hinted, Missing};
 use node_services::Refused;
+use proto::api::RefusedId;
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Status};
 
@@ -157,6 +158,21 @@ pub(crate) fn status(refused: &Refused) -> Status {
         metadata.insert("retry-after", seconds.into());
     }
     status
+}
+
+/// The refusal of one id, in a response about several.
+pub(crate) fn refused_id(id: &str, refused: &Refused) -> RefusedId {
+    let Kind { name, hint, .. } = kind(refused);
+    let hinted = refused.to_hinted();
+    let missing = if let Refused::NotFound(missing, _) = refused { missing.name() } else { "" };
+    RefusedId {
+        id: id.to_owned(),
+        problem: name.to_owned(),
+        detail: truncated(hinted.message().to_owned()),
+        hint: hinted.hint().or(hint).unwrap_or_default().to_owned(),
+        is_temporary: retry_after_s(refused).is_some(),
+        missing: missing.to_owned(),
+    }
 }
 
 /// The refusal of an invalid request.

@@ -29,7 +29,7 @@ pub(super) async fn get(
 ///
 /// Lets a task start that waits for a person. To turn it down, cancel it.
 #[utoipa::path(post, path = "/v1/runs/{id}/approve", tag = "runs", operation_id = "approve_task",
-    params(("id" = String, Path, description = "A run's number, `last`, or a job's name")),
+    params(("id" = String, Path, description = "A run's number, `last`, a job's name, or `-` for the `ids` in the body")),
     request_body = Approve,
     responses((status = 200, description = "The task is approved", body = Approved),
         (status = 409, description = "The task does not wait for an approval", body = super::Problem, content_type = "application/problem+json")))]
@@ -39,9 +39,11 @@ pub(super) async fn approve(
     id: Id,
     body: Body<Approve>,
 ) -> Result<Json<Approved>, Problem> {
-    let Approve { task, reason, actor } = body.validated()?;
+    let Approve { task, ids, reason, actor } = body.validated()?;
+    let (id, ids) = id.or_list(task.as_deref(), ids)?.into_id_or_ids();
     let request = api::ApproveRequest {
-        id: id.select(task.as_deref()),
+        id,
+        ids,
         reason: reason.unwrap_or_default(),
         actor: actor.unwrap_or_default(),
     };

@@ -19,7 +19,7 @@ use crate::reply::problem::Problem;
 /// None of its elements is placed until the run is released. Elements that have started continue.
 /// Holding a run again replaces the reason.
 #[utoipa::path(post, path = "/v1/runs/{id}/hold", tag = "runs", operation_id = "hold_run",
-    params(("id" = String, Path, description = "A run's number, `last`, or a job's name")),
+    params(("id" = String, Path, description = "A run's number, `last`, a job's name, or `-` for the `ids` in the body")),
     request_body = Hold,
     responses((status = 200, description = "The run is held", body = HeldRuns),
         (status = 409, description = "The run has ended", body = super::Problem, content_type = "application/problem+json")))]
@@ -29,9 +29,11 @@ pub(super) async fn hold(
     id: Id,
     body: Body<Hold>,
 ) -> Result<Json<HeldRuns>, Problem> {
-    let Hold { reason, actor } = body.validated()?;
+    let Hold { ids, reason, actor } = body.validated()?;
+    let (ids, keep_going) = id.or_list(None, ids)?.into_ids();
     let request = api::HoldRunsRequest {
-        ids: vec![id.0],
+        ids,
+        keep_going,
         reason: reason.unwrap_or_default(),
         actor: actor.unwrap_or_default(),
     };
@@ -42,7 +44,7 @@ pub(super) async fn hold(
 ///
 /// Its waiting elements can be placed again.
 #[utoipa::path(post, path = "/v1/runs/{id}/release", tag = "runs", operation_id = "release_run",
-    params(("id" = String, Path, description = "A run's number, `last`, or a job's name")),
+    params(("id" = String, Path, description = "A run's number, `last`, a job's name, or `-` for the `ids` in the body")),
     request_body = Release,
     responses((status = 200, description = "The run is not held any more", body = ReleasedRuns),
         (status = 409, description = "The run has ended", body = super::Problem, content_type = "application/problem+json")))]
@@ -52,9 +54,11 @@ pub(super) async fn release(
     id: Id,
     body: Body<Release>,
 ) -> Result<Json<ReleasedRuns>, Problem> {
-    let Release { reason, actor } = body.validated()?;
+    let Release { ids, reason, actor } = body.validated()?;
+    let (ids, keep_going) = id.or_list(None, ids)?.into_ids();
     let request = api::ReleaseRunsRequest {
-        ids: vec![id.0],
+        ids,
+        keep_going,
         reason: reason.unwrap_or_default(),
         actor: actor.unwrap_or_default(),
     };
@@ -65,7 +69,7 @@ pub(super) async fn release(
 ///
 /// The new priority applies to all tasks of the run, and to elements that have not started.
 #[utoipa::path(post, path = "/v1/runs/{id}/priority", tag = "runs", operation_id = "set_priority",
-    params(("id" = String, Path, description = "A run's number, `last`, or a job's name")),
+    params(("id" = String, Path, description = "A run's number, `last`, a job's name, or `-` for the `ids` in the body")),
     request_body = SetPriority,
     responses((status = 200, description = "The run has the priority", body = PrioritySet),
         (status = 409, description = "The run has ended", body = super::Problem, content_type = "application/problem+json")))]
@@ -75,10 +79,12 @@ pub(super) async fn set_priority(
     id: Id,
     body: Body<SetPriority>,
 ) -> Result<Json<PrioritySet>, Problem> {
-    let SetPriority { priority, reason, actor } = body.validated()?;
+    let SetPriority { priority, ids, reason, actor } = body.validated()?;
     let priority = priority.ok_or_else(|| missing("priority"))?;
+    let (ids, keep_going) = id.or_list(None, ids)?.into_ids();
     let request = api::SetPriorityRequest {
-        ids: vec![id.0],
+        ids,
+        keep_going,
         priority,
         reason: reason.unwrap_or_default(),
         actor: actor.unwrap_or_default(),
@@ -90,7 +96,7 @@ pub(super) async fn set_priority(
 ///
 /// The new timeout applies to all tasks of the run, and counts from the start of each attempt. Only operators may raise it.
 #[utoipa::path(post, path = "/v1/runs/{id}/timeout", tag = "runs", operation_id = "set_timeout",
-    params(("id" = String, Path, description = "A run's number, `last`, or a job's name")),
+    params(("id" = String, Path, description = "A run's number, `last`, a job's name, or `-` for the `ids` in the body")),
     request_body = SetTimeout,
     responses((status = 200, description = "The run has the timeout", body = TimeoutSet),
         (status = 409, description = "The run has ended", body = super::Problem, content_type = "application/problem+json")))]
@@ -100,10 +106,12 @@ pub(super) async fn set_timeout(
     id: Id,
     body: Body<SetTimeout>,
 ) -> Result<Json<TimeoutSet>, Problem> {
-    let SetTimeout { timeout_ms, reason, actor } = body.validated()?;
+    let SetTimeout { timeout_ms, ids, reason, actor } = body.validated()?;
     let timeout_ms = timeout_ms.ok_or_else(|| missing("timeout_ms"))?;
+    let (ids, keep_going) = id.or_list(None, ids)?.into_ids();
     let request = api::SetTimeoutRequest {
-        ids: vec![id.0],
+        ids,
+        keep_going,
         timeout_ms,
         reason: reason.unwrap_or_default(),
         actor: actor.unwrap_or_default(),

@@ -99,6 +99,50 @@ impl Id {
             Some(part) => format!("{}/{part}", self.0),
         }
     }
+
+    /// What a request changes: this run or a part of it, or else the `ids` in its body.
+    pub(super) fn or_list(
+        self,
+        select: Option<&str>,
+        ids: Option<Vec<String>>,
+    ) -> Result<Targets, Problem> {
+        let Some(ids) = ids else { return Ok(Targets::One(self.select(select))) };
+        let problem = if self.0 != "-" {
+            "needs `-` in the path, in place of a run"
+        } else if select.is_some() {
+            "cannot be combined with a part of a run; write the part into each id"
+        } else if ids.is_empty() {
+            "must not be empty"
+        } else {
+            return Ok(Targets::List(ids));
+        };
+        let fault = Fault { field: "ids".to_owned(), problem: problem.to_owned() };
+        Err(Problem::request_faults(vec![fault]))
+    }
+}
+
+/// What a request changes. The refusal of an id in a list does not fail the request.
+pub(super) enum Targets {
+    One(String),
+    List(Vec<String>),
+}
+
+impl Targets {
+    /// The fields `ids` and `keep_going` of a request.
+    pub(super) fn into_ids(self) -> (Vec<String>, bool) {
+        match self {
+            Targets::One(id) => (vec![id], false),
+            Targets::List(ids) => (ids, true),
+        }
+    }
+
+    /// The fields `id` and `ids` of a request.
+    pub(super) fn into_id_or_ids(self) -> (String, Vec<String>) {
+        match self {
+            Targets::One(id) => (id, Vec::new()),
+            Targets::List(ids) => (String::new(), ids),
+        }
+    }
 }
 
 /// A parsed JSON body, and the faults in it; faulty values are left out.

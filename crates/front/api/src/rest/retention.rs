@@ -16,7 +16,7 @@ use crate::reply::problem::Problem;
 ///
 /// It neither expires nor is purged, and keeps its files and output. It need not have ended.
 #[utoipa::path(post, path = "/v1/runs/{id}/keep", tag = "runs", operation_id = "keep_run",
-    params(("id" = String, Path, description = "A run's number, `last`, or a job's name")),
+    params(("id" = String, Path, description = "A run's number, `last`, a job's name, or `-` for the `ids` in the body")),
     request_body = KeepRun,
     responses((status = 200, description = "The run is kept, or no longer", body = KeptRuns),
         (status = 409, description = "Too many runs are kept, or a control node has an older version", body = super::Problem, content_type = "application/problem+json")))]
@@ -26,9 +26,11 @@ pub(super) async fn keep(
     id: Id,
     body: Body<KeepRun>,
 ) -> Result<Json<KeptRuns>, Problem> {
-    let KeepRun { undo, reason, actor } = body.validated()?;
+    let KeepRun { undo, ids, reason, actor } = body.validated()?;
+    let (ids, keep_going) = id.or_list(None, ids)?.into_ids();
     let request = api::KeepRunsRequest {
-        ids: vec![id.0],
+        ids,
+        keep_going,
         undo,
         reason: reason.unwrap_or_default(),
         actor: actor.unwrap_or_default(),

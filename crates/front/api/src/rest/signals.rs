@@ -14,7 +14,7 @@ use crate::reply::problem::Problem;
 ///
 /// The signal goes to its running elements, at most once. It answers once the request is committed.
 #[utoipa::path(post, path = "/v1/runs/{id}/signal", tag = "runs", operation_id = "signal_elements",
-    params(("id" = String, Path, description = "A run's number, `last`, or a job's name")),
+    params(("id" = String, Path, description = "A run's number, `last`, a job's name, or `-` for the `ids` in the body")),
     request_body = Signal,
     responses((status = 200, description = "The number of elements that get it", body = Signaled),
         (status = 409, description = "Nothing is running, or its node cannot be reached", body = super::Problem, content_type = "application/problem+json")))]
@@ -24,9 +24,11 @@ pub(super) async fn signal(
     id: Id,
     body: Body<Signal>,
 ) -> Result<Json<Signaled>, Problem> {
-    let Signal { select, signal, to, reason, actor } = body.validated()?;
+    let Signal { select, signal, to, ids, reason, actor } = body.validated()?;
+    let (id, ids) = id.or_list(select.as_deref(), ids)?.into_id_or_ids();
     let request = api::SignalElementsRequest {
-        id: id.select(select.as_deref()),
+        id,
+        ids,
         signal: signal.unwrap_or_default(),
         to: proto::job::SignalTarget::from(model::SignalTarget::from(to)).into(),
         reason: reason.unwrap_or_default(),
@@ -39,7 +41,7 @@ pub(super) async fn signal(
 ///
 /// Stops its placed elements as a cancel does. They then run again, without using up a retry.
 #[utoipa::path(post, path = "/v1/runs/{id}/requeue", tag = "runs", operation_id = "requeue_elements",
-    params(("id" = String, Path, description = "A run's number, `last`, or a job's name")),
+    params(("id" = String, Path, description = "A run's number, `last`, a job's name, or `-` for the `ids` in the body")),
     request_body = Requeue,
     responses((status = 200, description = "The number of elements that are being stopped", body = Requeued),
         (status = 409, description = "It has ended, or must not run twice", body = super::Problem, content_type = "application/problem+json")))]
@@ -49,9 +51,11 @@ pub(super) async fn requeue(
     id: Id,
     body: Body<Requeue>,
 ) -> Result<Json<Requeued>, Problem> {
-    let Requeue { select, reason, actor } = body.validated()?;
+    let Requeue { select, ids, reason, actor } = body.validated()?;
+    let (id, ids) = id.or_list(select.as_deref(), ids)?.into_id_or_ids();
     let request = api::RequeueElementsRequest {
-        id: id.select(select.as_deref()),
+        id,
+        ids,
         reason: reason.unwrap_or_default(),
         actor: actor.unwrap_or_default(),
     };

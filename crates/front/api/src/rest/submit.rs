@@ -116,7 +116,7 @@ pub(super) fn key(headers: &HeaderMap) -> Result<String, Problem> {
 /// when that is done. With `If-Match`, the request is refused if the run has changed. This is
 /// checked just before the cancellation.
 #[utoipa::path(post, path = "/v1/runs/{id}/cancel", tag = "runs", operation_id = "cancel_run",
-    params(("id" = String, Path, description = "A run's number, `last`, or a job's name"),
+    params(("id" = String, Path, description = "A run's number, `last`, a job's name, or `-` for the `ids` in the body"),
         ("If-Match" = Option<String>, Header, description = "The `ETag` of the run that the caller has seen")),
     request_body = Cancel,
     responses((status = 200, description = "The number of canceled elements", body = Cancellation),
@@ -128,10 +128,12 @@ pub(super) async fn cancel(
     headers: HeaderMap,
     body: Body<Cancel>,
 ) -> Result<Json<Cancellation>, Problem> {
-    let Cancel { select, force, reason, actor } = body.validated()?;
+    let Cancel { select, force, ids, reason, actor } = body.validated()?;
     check_etag(&rest, &caller, &id.0, &headers).await?;
+    let (ids, keep_going) = id.or_list(select.as_deref(), ids)?.into_ids();
     let request = api::CancelRequest {
-        ids: vec![id.select(select.as_deref())],
+        ids,
+        keep_going,
         force,
         reason: reason.unwrap_or_default(),
         actor: actor.unwrap_or_default(),

@@ -213,7 +213,7 @@ async fn routes(
 ) -> Result<Router, Error> {
     // A second set of routes serves the requests that accept stale data.
     let handle = service.handle.clone();
-    let stale = Arc::new(Service { handle: handle.stale(), logins: service.logins.clone() });
+    let stale = Arc::new(service.stale());
     let stale = Routes::default()
         .into_axum_router()
         .merge(grpc::router(Arc::clone(&stale)))

@@ -3,6 +3,8 @@
 mod details;
 mod filter;
 
+use std::collections::BTreeMap;
+
 use client::Client;
 use client::failure::Failure;
 use model::job::slurm::{ElementNumbers, element_id};
@@ -71,9 +73,13 @@ pub(crate) fn selectors(ids: &[&str]) -> Result<Vec<String>, Failure> {
 
 /// The same for calls that know no ids of elements. `jobs` are those that a listing has found for them.
 pub(crate) fn resolve(ids: &[&str], jobs: &[SlurmJob]) -> Result<Vec<Selector>, Failure> {
+    // The numbers of an array's elements follow its own.
+    let arrays: BTreeMap<u64, ElementNumbers> =
+        jobs.iter().filter_map(|job| Some((job.run, numbers(job)?))).collect();
     let resolve = |id: Selector| {
         let number = if let RunSelector::Id(run) = id.run { run.0 } else { 0 };
-        let element = jobs.iter().find_map(|job| Some((job.run, numbers(job)?.index(number)?)));
+        let array = arrays.range(..number).next_back();
+        let element = array.and_then(|(run, numbers)| Some((*run, numbers.index(number)?)));
         element.map_or(id, |(run, index)| Selector {
             indices: Some([index].into_iter().collect()),
             ..Selector::run(RunId(run))

@@ -3,16 +3,21 @@
 mod records;
 mod update;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 
 use client::failure::Failure;
+use client::many;
+use model::Selector;
 use model::job::slurm::INDICES_MAX;
 use proto::api::{
     HoldRunsRequest, ListSlurmJobsRequest, ReleaseRunsRequest, RequeueElementsRequest,
 };
+use tonic::Response;
 
-use crate::command::{CLUSTER, Context, GetContext, VERSION, parse, print, warn_of_owners};
+use crate::command::{
+    CLUSTER, Context, GetContext, VERSION, parse, print, report_refused, warn_of_owners,
+};
 use crate::forms::{hosts, ids};
 use crate::squeue::{ENDED_SECONDS, UNKNOWN_JOB};
 use crate::{partitions, rows};
@@ -75,33 +80,44 @@ pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u
     }
 }
 
-async fn change(context: &Context, verb: &str, ids: &[&str]) -> Result<u8, Failure> {
-    let mut client = context.connect().await?;
-    for (given, id) in ids.iter().zip(rows::find(&mut client, ids).await?) {
-        let id = id.to_string();
-        let reason = String::new();
-        let actor = context.actor();
-        let done = match verb {
-            "hold" | "uhold" => client
-                .rpc
-                .hold_runs(HoldRunsRequest { ids: vec![id], reason, actor })
-                .await
-                .map(|answer| answer.into_inner().other_owners),
-            "release" => client
-                .rpc
-                .release_runs(ReleaseRunsRequest { ids: vec![id], reason, actor })
-                .await
-                .map(|answer| answer.into_inner().other_owners),
-            _ => client
-                .rpc
-                .requeue_elements(RequeueElementsRequest { id, reason, actor })
-                .await
-                .map(|answer| answer.into_inner().other_owners),
-        };
-        let others = done.map_err(|status| client.failure(&format!("{verb} {given}"), &status))?;
-        warn_of_owners("scontrol", &others);
+async fn change(context: &Context, verb: &str, given: &[&str]) -> Result<u8, Failure> {
+    if given.is_empty() {
+        return Ok(0);
     }
-    Ok(0)
+    let mut client = context.connect().await?;
+    let found = rows::find(&mut client, given).await?;
+    let found: Vec<String> = found.iter().map(Selector::to_string).collect();
+    let given: Vec<String> = given.iter().map(|id| (*id).to_owned()).collect();
+
+    let reason = String::new();
+    let actor = context.actor();
+    let answer = match verb {
+        "hold" | "uhold" => {
+            let request = HoldRunsRequest { ids: found.clone(), keep_going: true, reason, actor };
+            let answer = client.rpc.hold_runs(request).await.map(Response::into_inner);
+            answer.map(|answer| (answer.other_owners, answer.refused))
+        }
+        "release" => {
+            let request =
+                ReleaseRunsRequest { ids: found.clone(), keep_going: true, reason, actor };
+            let answer = client.rpc.release_runs(request).await.map(Response::into_inner);
+            answer.map(|answer| (answer.other_owners, answer.refused))
+        }
+        _ => {
+            let (id, ids) = many::id_or_ids(&found);
+            let request = RequeueElementsRequest { id, ids, reason, actor };
+            let answer = client.rpc.requeue_elements(request).await.map(Response::into_inner);
+            answer.map(|answer| (answer.other_owners, answer.refused))
+        }
+    };
+    let what = format!("{verb} {}", many::listed(&given));
+    let (other_owners, refused) = answer.map_err(|status| client.failure(&what, &status))?;
+
+    warn_of_owners("scontrol", &other_owners);
+    let as_given: BTreeMap<&str, &str> =
+        found.iter().zip(&given).map(|(found, given)| (found.as_str(), given.as_str())).collect();
+    let what = |id: &str| format!("{verb} {}", as_given.get(id).copied().unwrap_or(id));
+    Ok(report_refused("scontrol", &refused, what))
 }
 
 async fn show_jobs(context: &Context, ids: &[&str], is_one_line: bool) -> Result<u8, Failure> {

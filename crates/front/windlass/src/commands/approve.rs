@@ -3,7 +3,7 @@
 use client::{Client, Target};
 use proto::api::ApproveRequest;
 
-use super::other_owners;
+use super::many::{self, Change};
 use crate::failure::Failure;
 use crate::show::out;
 use crate::user;
@@ -18,9 +18,9 @@ Examples:
 #[derive(clap::Args, Debug)]
 #[command(after_long_help = EXAMPLES)]
 pub(crate) struct Args {
-    /// A task (`812/deploy`), or a run in which only one task waits
-    #[arg(value_name = "ID", add = clap_complete::ArgValueCandidates::new(crate::complete::runs))]
-    id: String,
+    /// Tasks (`812/deploy`), or runs in which only one task waits
+    #[arg(value_name = "ID", required = true, add = clap_complete::ArgValueCandidates::new(crate::complete::runs))]
+    ids: Vec<String>,
     /// Record a reason, for others to see
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     reason: String,
@@ -30,17 +30,26 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
-    client::check_id(&args.id)?;
+    let Args { ids, reason, json } = args;
+    let change = Change::new("approve", ids)?;
     let mut client = Client::connect(&target).await?;
-    let what = format!("approve `{}`", args.id);
-    let request = ApproveRequest { id: args.id, reason: args.reason, actor: user::actor() };
+
+    let (id, ids) = change.id_or_ids();
+    let request = ApproveRequest { id, ids, reason, actor: user::actor() };
     let answer = client.rpc.approve(request).await;
-    let answer = answer.map_err(|status| client.failure(&what, &status))?.into_inner();
-    other_owners::note(&answer.other_owners);
-    if args.json {
+    let answer = change.answer(&client, answer)?;
+
+    let exit = change.report(&answer.other_owners, &answer.refused);
+    if json {
         out::json(&json::Approved::from(&answer))?;
+    } else if change.is_list() {
+        many::print(answer.tasks.iter().map(|one| line(one.run, &one.task)))?;
     } else {
-        out::line(format!("{}/{}: approved", answer.run, answer.task))?;
+        out::line(line(answer.run, &answer.task))?;
     }
-    Ok(0)
+    Ok(exit)
+}
+
+fn line(run: u64, task: &str) -> String {
+    format!("{run}/{task}: approved")
 }

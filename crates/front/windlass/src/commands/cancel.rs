@@ -3,7 +3,7 @@
 use client::{Client, Target};
 use proto::api::{CancelRequest, Canceled};
 
-use super::other_owners;
+use super::many::{self, Change};
 use crate::failure::Failure;
 use crate::show::out;
 use crate::user;
@@ -35,24 +35,22 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
-    for id in &args.ids {
-        client::check_id(id)?;
-    }
+    let Args { ids, reason, force, json } = args;
+    let change = Change::new("cancel", ids)?;
     let mut client = Client::connect(&target).await?;
-    let what = format!("cancel `{}`", args.ids.join(" "));
-    let actor = user::actor();
-    let request = CancelRequest { ids: args.ids, reason: args.reason, actor, force: args.force };
+
+    let (ids, keep_going) = change.ids();
+    let request = CancelRequest { ids, keep_going, force, reason, actor: user::actor() };
     let answer = client.rpc.cancel(request).await;
-    let answer = answer.map_err(|status| client.failure(&what, &status))?.into_inner();
-    other_owners::note(&answer.other_owners);
-    if args.json {
+    let answer = change.answer(&client, answer)?;
+
+    let exit = change.report(&answer.other_owners, &answer.refused);
+    if json {
         out::json(&json::Cancellation::from(&answer))?;
-        return Ok(0);
+    } else {
+        many::print(answer.canceled.iter().map(line))?;
     }
-    for one in &answer.canceled {
-        out::line(line(one))?;
-    }
-    Ok(0)
+    Ok(exit)
 }
 
 fn line(one: &Canceled) -> String {

@@ -3,7 +3,7 @@
 use client::{Client, Target};
 use proto::api::{HeldRun, HoldRunsRequest};
 
-use super::other_owners;
+use super::many::{self, Change};
 use crate::failure::Failure;
 use crate::show::out;
 use crate::user;
@@ -31,24 +31,22 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
-    for id in &args.ids {
-        client::check_id(id)?;
-    }
+    let Args { ids, reason, json } = args;
+    let change = Change::new("hold", ids)?;
     let mut client = Client::connect(&target).await?;
-    let what = format!("hold `{}`", args.ids.join(" "));
-    let actor = user::actor();
-    let request = HoldRunsRequest { ids: args.ids, reason: args.reason, actor };
+
+    let (ids, keep_going) = change.ids();
+    let request = HoldRunsRequest { ids, keep_going, reason, actor: user::actor() };
     let answer = client.rpc.hold_runs(request).await;
-    let answer = answer.map_err(|status| client.failure(&what, &status))?.into_inner();
-    other_owners::note(&answer.other_owners);
-    if args.json {
+    let answer = change.answer(&client, answer)?;
+
+    let exit = change.report(&answer.other_owners, &answer.refused);
+    if json {
         out::json(&json::HeldRuns::from(&answer))?;
-        return Ok(0);
+    } else {
+        many::print(answer.held.iter().map(line))?;
     }
-    for run in &answer.held {
-        out::line(line(run))?;
-    }
-    Ok(0)
+    Ok(exit)
 }
 
 fn line(held: &HeldRun) -> String {

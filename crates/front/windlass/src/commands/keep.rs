@@ -3,7 +3,7 @@
 use client::{Client, Target};
 use proto::api::KeepRunsRequest;
 
-use super::other_owners;
+use super::many::{self, Change};
 use crate::failure::Failure;
 use crate::show::out;
 use crate::user;
@@ -36,24 +36,20 @@ pub(crate) struct Args {
 
 pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let Args { ids, undo, reason, json } = args;
-    for id in &ids {
-        client::check_id(id)?;
-    }
-
+    let change = Change::new(if undo { "stop keeping" } else { "keep" }, ids)?;
     let mut client = Client::connect(&target).await?;
-    let what = format!("{} `{}`", if undo { "stop keeping" } else { "keep" }, ids.join(" "));
-    let request = KeepRunsRequest { ids, undo, reason, actor: user::actor() };
-    let answer = client.rpc.keep_runs(request).await;
-    let answer = answer.map_err(|status| client.failure(&what, &status))?.into_inner();
 
-    other_owners::note(&answer.other_owners);
+    let (ids, keep_going) = change.ids();
+    let request = KeepRunsRequest { ids, keep_going, undo, reason, actor: user::actor() };
+    let answer = client.rpc.keep_runs(request).await;
+    let answer = change.answer(&client, answer)?;
+
+    let exit = change.report(&answer.other_owners, &answer.refused);
     if json {
         out::json(&json::KeptRuns::from(&answer))?;
-        return Ok(0);
+    } else {
+        let now = if answer.is_kept { "kept for good" } else { "not kept for good" };
+        many::print(answer.runs.iter().map(|run| format!("{run}: {now}")))?;
     }
-    let now = if answer.is_kept { "kept for good" } else { "not kept for good" };
-    for run in &answer.runs {
-        out::line(format!("{run}: {now}"))?;
-    }
-    Ok(0)
+    Ok(exit)
 }

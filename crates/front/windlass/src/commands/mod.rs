@@ -32,6 +32,7 @@ pub(crate) mod lock;
 pub(crate) mod login;
 pub(crate) mod logs;
 pub(crate) mod man;
+mod many;
 pub(crate) mod move_elements;
 pub(crate) mod node;
 mod other_owners;

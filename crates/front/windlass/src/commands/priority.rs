@@ -3,7 +3,7 @@
 use client::{Client, Target};
 use proto::api::SetPriorityRequest;
 
-use super::other_owners;
+use super::many::{self, Change};
 use crate::failure::Failure;
 use crate::show::out;
 use crate::user;
@@ -35,22 +35,20 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
-    for id in &args.ids {
-        client::check_id(id)?;
-    }
-    let mut client = Client::connect(&target).await?;
-    let what = format!("change the priority of `{}`", args.ids.join(" "));
-    let actor = user::actor();
     let Args { priority, ids, reason, json } = args;
-    let answer = client.rpc.set_priority(SetPriorityRequest { ids, priority, reason, actor }).await;
-    let answer = answer.map_err(|status| client.failure(&what, &status))?.into_inner();
-    other_owners::note(&answer.other_owners);
+    let change = Change::new("change the priority of", ids)?;
+    let mut client = Client::connect(&target).await?;
+
+    let (ids, keep_going) = change.ids();
+    let request = SetPriorityRequest { ids, keep_going, priority, reason, actor: user::actor() };
+    let answer = client.rpc.set_priority(request).await;
+    let answer = change.answer(&client, answer)?;
+
+    let exit = change.report(&answer.other_owners, &answer.refused);
     if json {
         out::json(&json::PrioritySet::from(&answer))?;
-        return Ok(0);
+    } else {
+        many::print(answer.runs.iter().map(|run| format!("{run}: the priority is {priority}")))?;
     }
-    for run in answer.runs {
-        out::line(format!("{run}: the priority is {priority}"))?;
-    }
-    Ok(0)
+    Ok(exit)
 }

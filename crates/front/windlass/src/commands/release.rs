@@ -3,7 +3,7 @@
 use client::{Client, Target};
 use proto::api::{ReleaseRunsRequest, ReleasedRun};
 
-use super::other_owners;
+use super::many::{self, Change};
 use crate::failure::Failure;
 use crate::show::out;
 use crate::user;
@@ -28,26 +28,25 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
-    for id in &args.ids {
-        client::check_id(id)?;
-    }
+    let Args { ids, reason, json } = args;
+    let change = Change::new("release", ids)?;
     let mut client = Client::connect(&target).await?;
-    let what = format!("release `{}`", args.ids.join(" "));
-    let actor = user::actor();
-    let request = ReleaseRunsRequest { ids: args.ids, reason: args.reason, actor };
+
+    let (ids, keep_going) = change.ids();
+    let request = ReleaseRunsRequest { ids, keep_going, reason, actor: user::actor() };
     let answer = client.rpc.release_runs(request).await;
-    let answer = answer.map_err(|status| client.failure(&what, &status))?.into_inner();
-    other_owners::note(&answer.other_owners);
-    if args.json {
+    let answer = change.answer(&client, answer)?;
+
+    let exit = change.report(&answer.other_owners, &answer.refused);
+    if json {
         out::json(&json::ReleasedRuns::from(&answer))?;
-        return Ok(0);
+    } else {
+        many::print(answer.released.iter().map(line))?;
     }
-    for ReleasedRun { run, was_held } in answer.released {
-        out::line(if was_held {
-            format!("{run}: released")
-        } else {
-            format!("{run}: was not held")
-        })?;
-    }
-    Ok(0)
+    Ok(exit)
+}
+
+fn line(released: &ReleasedRun) -> String {
+    let what = if released.was_held { "released" } else { "was not held" };
+    format!("{}: {what}", released.run)
 }

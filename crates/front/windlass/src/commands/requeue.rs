@@ -4,7 +4,7 @@ use clap_complete::ArgValueCandidates;
 use client::{Client, Target};
 use proto::api::RequeueElementsRequest;
 
-use super::other_owners;
+use super::many::{self, Change};
 use crate::failure::Failure;
 use crate::show::out;
 use crate::{complete, user};
@@ -20,9 +20,9 @@ exit code, without using up a retry. `windlass rerun` repeats what has ended.";
 #[derive(clap::Args, Debug)]
 #[command(after_long_help = EXAMPLES)]
 pub(crate) struct Args {
-    /// A run, a task or elements: `812`, `812/train`, `812/train[3-7]`
-    #[arg(value_name = "ID", add = ArgValueCandidates::new(complete::runs))]
-    id: String,
+    /// Runs, tasks or elements: `812`, `812/train`, `812/train[3-7]`
+    #[arg(value_name = "ID", required = true, add = ArgValueCandidates::new(complete::runs))]
+    ids: Vec<String>,
     /// Record a reason, for others to see
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     reason: String,
@@ -36,20 +36,26 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
 }
 
 async fn requeue(args: Args, target: Target) -> Result<u8, Failure> {
-    let Args { id, reason, json } = args;
-    client::check_id(&id)?;
+    let Args { ids, reason, json } = args;
+    let change = Change::new("requeue", ids)?;
     let mut client = Client::connect(&target).await?;
-    let what = format!("requeue `{id}`");
-    let answer = client
-        .rpc
-        .requeue_elements(RequeueElementsRequest { id, reason, actor: user::actor() })
-        .await;
-    let answer = answer.map_err(|status| client.failure(&what, &status))?.into_inner();
-    other_owners::note(&answer.other_owners);
+
+    let (id, ids) = change.id_or_ids();
+    let request = RequeueElementsRequest { id, ids, reason, actor: user::actor() };
+    let answer = client.rpc.requeue_elements(request).await;
+    let answer = change.answer(&client, answer)?;
+
+    let exit = change.report(&answer.other_owners, &answer.refused);
     if json {
-        out::json(&json::Requeued::from(&answer))?
+        out::json(&json::Requeued::from(&answer))?;
+    } else if change.is_list() {
+        many::print(answer.runs.iter().map(|one| line(one.run, one.requeued)))?;
     } else {
-        out::line(format!("run {}: {} requeued", answer.run, answer.requeued))?
+        out::line(line(answer.run, answer.requeued))?;
     }
-    Ok(0)
+    Ok(exit)
+}
+
+fn line(run: u64, elements: u64) -> String {
+    format!("run {run}: {elements} requeued")
 }

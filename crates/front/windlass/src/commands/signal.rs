@@ -4,7 +4,7 @@ use clap_complete::ArgValueCandidates;
 use client::{Client, Target};
 use proto::api::SignalElementsRequest;
 
-use super::other_owners;
+use super::many::{self, Change};
 use crate::failure::Failure;
 use crate::show::out;
 use crate::{complete, user};
@@ -20,9 +20,9 @@ returns once the request is stored. `windlass cancel` ends a task.";
 #[derive(clap::Args, Debug)]
 #[command(after_long_help = EXAMPLES)]
 pub(crate) struct Args {
-    /// A run, a task or elements: `812`, `812/train`, `812/train[3-7]`
-    #[arg(value_name = "ID", add = ArgValueCandidates::new(complete::runs))]
-    id: String,
+    /// Runs, tasks or elements: `812`, `812/train`, `812/train[3-7]`
+    #[arg(value_name = "ID", required = true, add = ArgValueCandidates::new(complete::runs))]
+    ids: Vec<String>,
     /// Name or number of the signal: `USR1`, `SIGHUP`, `10`
     #[arg(value_name = "SIGNAL", value_parser = model::job::parse_signal)]
     signal: u8,
@@ -42,25 +42,28 @@ pub(crate) fn target(text: &str) -> Result<model::SignalTarget, String> {
 }
 
 pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
-    let Args { id, signal, to, reason, json } = args;
-    client::check_id(&id)?;
+    let Args { ids, signal, to, reason, json } = args;
+    let change = Change::new("signal", ids)?;
     let mut client = Client::connect(&target).await?;
-    let what = format!("signal `{id}`");
-    let to = proto::job::SignalTarget::from(to.unwrap_or_default());
-    let request = SignalElementsRequest {
-        id,
-        signal: signal.into(),
-        to: to.into(),
-        reason,
-        actor: user::actor(),
-    };
+
+    let (id, ids) = change.id_or_ids();
+    let to = proto::job::SignalTarget::from(to.unwrap_or_default()).into();
+    let request =
+        SignalElementsRequest { id, ids, signal: signal.into(), to, reason, actor: user::actor() };
     let answer = client.rpc.signal_elements(request).await;
-    let answer = answer.map_err(|status| client.failure(&what, &status))?.into_inner();
-    other_owners::note(&answer.other_owners);
+    let answer = change.answer(&client, answer)?;
+
+    let exit = change.report(&answer.other_owners, &answer.refused);
     if json {
-        out::json(&json::Signaled::from(&answer))?
+        out::json(&json::Signaled::from(&answer))?;
+    } else if change.is_list() {
+        many::print(answer.runs.iter().map(|one| line(one.run, one.signaled)))?;
     } else {
-        out::line(format!("run {}: {} signaled", answer.run, answer.signaled))?
+        out::line(line(answer.run, answer.signaled))?;
     }
-    Ok(0)
+    Ok(exit)
+}
+
+fn line(run: u64, elements: u64) -> String {
+    format!("run {run}: {elements} signaled")
 }

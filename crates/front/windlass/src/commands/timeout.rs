@@ -4,7 +4,7 @@ use client::{Client, Target};
 use model::text;
 use proto::api::SetTimeoutRequest;
 
-use super::other_owners;
+use super::many::{self, Change};
 use crate::failure::Failure;
 use crate::show::out;
 use crate::user;
@@ -35,29 +35,26 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
-    for id in &args.ids {
-        client::check_id(id)?;
-    }
-    let mut client = Client::connect(&target).await?;
-    let what = format!("change the timeout of `{}`", args.ids.join(" "));
-    let actor = user::actor();
     let Args { timeout_ms, ids, reason, json } = args;
-    let answer = client.rpc.set_timeout(SetTimeoutRequest { ids, timeout_ms, reason, actor }).await;
-    let answer = answer.map_err(|status| client.failure(&what, &status))?.into_inner();
-    other_owners::note(&answer.other_owners);
+    let change = Change::new("change the timeout of", ids)?;
+    let mut client = Client::connect(&target).await?;
+
+    let (ids, keep_going) = change.ids();
+    let request = SetTimeoutRequest { ids, keep_going, timeout_ms, reason, actor: user::actor() };
+    let answer = client.rpc.set_timeout(request).await;
+    let answer = change.answer(&client, answer)?;
+
+    let exit = change.report(&answer.other_owners, &answer.refused);
     for warning in &answer.warnings {
         out::note(format!("warning: {warning}"));
     }
-
     if json {
         out::json(&json::TimeoutSet::from(&answer))?;
-        return Ok(0);
+    } else {
+        let time = if timeout_ms == 0 { "none".to_owned() } else { text::duration_ms(timeout_ms) };
+        many::print(answer.runs.iter().map(|run| format!("{run}: the timeout is {time}")))?;
     }
-    let time = if timeout_ms == 0 { "none".to_owned() } else { text::duration_ms(timeout_ms) };
-    for run in answer.runs {
-        out::line(format!("{run}: the timeout is {time}"))?;
-    }
-    Ok(0)
+    Ok(exit)
 }
 
 fn time(text: &str) -> Result<u64, String> {

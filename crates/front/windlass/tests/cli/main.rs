@@ -48,6 +48,7 @@ mod lifecycle;
 mod limits;
 mod logging;
 mod lost_output;
+mod many_runs;
 mod merged_output;
 mod metrics;
 mod output_disk;

@@ -94,7 +94,7 @@ impl RetryingClient {
             ids: vec![run.to_string()],
             reason: reason.to_owned(),
             actor: "user:ann".to_owned(),
-            force: false,
+            ..CancelRequest::default()
         };
         self.ask(|mut rpc: Rpc| {
             let request = request.clone();

@@ -1,11 +1,12 @@
 //! The call that approves a task, and who may make it.
 
-use model::{Approvers, Hinted, Role};
+use model::{Approvers, Cause, Hinted, Role};
 use node_services::Refused;
 use node_services::access::is_named_by;
 use node_services::run_control::FoundApproval;
-use proto::api::{ApproveRequest, ApproveResponse};
+use proto::api::{ApproveRequest, ApproveResponse, ApprovedTask};
 
+use super::many::{Changed, Ids, Located, Right};
 use crate::auth::caller::Caller;
 use crate::calls::Service;
 
@@ -15,15 +16,37 @@ impl Service {
         caller: &Caller,
         request: ApproveRequest,
     ) -> Result<ApproveResponse, Refused> {
-        let ApproveRequest { id, reason, actor } = request;
+        let ApproveRequest { id, ids, reason, actor } = request;
         let caller = &caller.acting_as(&actor);
         caller.require_role(Role::Submitter, "approve a task")?;
-        let cause = caller.cause(&actor, reason)?;
-        let handle = self.handle_for(caller);
-
+        let cause = &caller.cause(&actor, reason)?;
+        let is_list = !ids.is_empty();
         // Approvers are meant to act on the runs of others, so a name may select one for them.
-        let (_, located) = self.locate(caller, &id).await?;
-        let found = handle.run_control().find_approval(&located).await;
+        let selection = self.select(caller, Ids::one_or_list(id, ids)?, Right::See).await?;
+
+        let service = &self.stale();
+        let control = selection.run_control();
+        let approve = |located| async move {
+            let found = service.find_to_approve(caller, cause, located).await?;
+            let run = found.run.0;
+            Ok(ApprovedTask { run, task: control.approve(found, cause.clone()).await? })
+        };
+        let Changed { done, refused, other_owners } = selection.change_each(approve).await?;
+
+        let ApprovedTask { run, task } = done.first().cloned().unwrap_or_default();
+        let tasks = if is_list { done } else { Vec::new() };
+        Ok(ApproveResponse { run, task, tasks, other_owners, refused })
+    }
+
+    /// The task that an id refers to, if the caller may approve it.
+    async fn find_to_approve(
+        &self,
+        caller: &Caller,
+        cause: &Cause,
+        located: Located,
+    ) -> Result<FoundApproval, Refused> {
+        let Located { given, id } = located;
+        let found = self.handle.run_control().find_approval(&id).await;
 
         // Permission is checked before a failed search is reported.
         if let Ok(found) = &found
@@ -42,21 +65,17 @@ impl Service {
                 )));
             }
         } else {
-            let own = self.locate_own(caller, &id, "approve a task of another user's run").await?;
-            if own != located {
+            let own =
+                self.locate_own(caller, &given, "approve a task of another user's run").await?;
+            if own != id {
                 return Err(Refused::Conflict(Hinted::new(
-                    format!("`{id}` has just come to mean another run"),
+                    format!("`{given}` has just come to mean another run"),
                     "give the number of the run",
                 )));
             }
         }
 
-        let found = found?;
-        Ok(ApproveResponse {
-            run: found.run.0,
-            other_owners: self.other_owners(caller, &[found.run.to_string()]).await?,
-            task: handle.run_control().approve(found, cause).await?,
-        })
+        found
     }
 
     /// Whether `id` is a task that waits for an approval which names the caller, who may then turn it down too.

@@ -7,6 +7,7 @@ use node_services::run_control::RunUpdate;
 use node_services::{Refused, View};
 use proto::api::*;
 
+use super::many::{Changed, Ids, Located, Right};
 use crate::auth::caller::Caller;
 use crate::calls::Service;
 use crate::reply::refusal::invalid;
@@ -17,19 +18,17 @@ impl Service {
         caller: &Caller,
         request: HoldRunsRequest,
     ) -> Result<HoldRunsResponse, Refused> {
-        let HoldRunsRequest { ids, reason, actor } = request;
+        let HoldRunsRequest { ids, reason, actor, keep_going } = request;
         let caller = &caller.acting_as(&actor);
         caller.require_submitter_or_slurm_job("hold a run")?;
-        let cause = caller.cause(&actor, reason)?;
-        let ids = self.locate_all_own(caller, ids, "hold another user's run").await?;
-        let other_owners = self.other_owners(caller, &ids).await?;
+        let cause = &caller.cause(&actor, reason)?;
+        let right = Right::Own("hold another user's run");
+        let selection = self.select(caller, Ids::list(ids, keep_going), right).await?;
 
-        let handle = self.handle_for(caller);
-        let mut held = Vec::new();
-        for id in ids {
-            held.push(handle.run_control().hold(&id, cause.clone()).await?);
-        }
-        Ok(HoldRunsResponse { held, other_owners })
+        let control = selection.run_control();
+        let hold = |Located { id, .. }| async move { control.hold(&id, cause.clone()).await };
+        let Changed { done, refused, other_owners } = selection.change_each(hold).await?;
+        Ok(HoldRunsResponse { held: done, other_owners, refused })
     }
 
     pub(crate) async fn release_runs(
@@ -37,19 +36,17 @@ impl Service {
         caller: &Caller,
         request: ReleaseRunsRequest,
     ) -> Result<ReleaseRunsResponse, Refused> {
-        let ReleaseRunsRequest { ids, reason, actor } = request;
+        let ReleaseRunsRequest { ids, reason, actor, keep_going } = request;
         let caller = &caller.acting_as(&actor);
         caller.require_submitter_or_slurm_job("release a run")?;
-        let cause = caller.cause(&actor, reason)?;
-        let ids = self.locate_all_own(caller, ids, "release another user's run").await?;
-        let other_owners = self.other_owners(caller, &ids).await?;
+        let cause = &caller.cause(&actor, reason)?;
+        let right = Right::Own("release another user's run");
+        let selection = self.select(caller, Ids::list(ids, keep_going), right).await?;
 
-        let handle = self.handle_for(caller);
-        let mut released = Vec::new();
-        for id in ids {
-            released.push(handle.run_control().release(&id, cause.clone()).await?);
-        }
-        Ok(ReleaseRunsResponse { released, other_owners })
+        let control = selection.run_control();
+        let release = |Located { id, .. }| async move { control.release(&id, cause.clone()).await };
+        let Changed { done, refused, other_owners } = selection.change_each(release).await?;
+        Ok(ReleaseRunsResponse { released: done, other_owners, refused })
     }
 
     pub(crate) async fn set_priority(
@@ -57,20 +54,19 @@ impl Service {
         caller: &Caller,
         request: SetPriorityRequest,
     ) -> Result<SetPriorityResponse, Refused> {
-        let SetPriorityRequest { ids, priority, reason, actor } = request;
+        let SetPriorityRequest { ids, priority, reason, actor, keep_going } = request;
         let caller = &caller.acting_as(&actor);
         caller.require_role(Role::Submitter, "change the priority of a run")?;
-        let cause = caller.cause(&actor, reason)?;
-        let ids =
-            self.locate_all_own(caller, ids, "change the priority of another user's run").await?;
-        let other_owners = self.other_owners(caller, &ids).await?;
+        let cause = &caller.cause(&actor, reason)?;
+        let right = Right::Own("change the priority of another user's run");
+        let selection = self.select(caller, Ids::list(ids, keep_going), right).await?;
 
-        let handle = self.handle_for(caller);
-        let mut runs = Vec::new();
-        for id in ids {
-            runs.push(handle.run_control().set_priority(&id, priority, cause.clone()).await?.0);
-        }
-        Ok(SetPriorityResponse { runs, other_owners })
+        let control = selection.run_control();
+        let set = |Located { id, .. }| async move {
+            Ok(control.set_priority(&id, priority, cause.clone()).await?.0)
+        };
+        let Changed { done, refused, other_owners } = selection.change_each(set).await?;
+        Ok(SetPriorityResponse { runs: done, other_owners, refused })
     }
 
     pub(crate) async fn set_timeout(
@@ -78,32 +74,21 @@ impl Service {
         caller: &Caller,
         request: SetTimeoutRequest,
     ) -> Result<SetTimeoutResponse, Refused> {
-        let SetTimeoutRequest { ids, timeout_ms, reason, actor } = request;
+        let SetTimeoutRequest { ids, timeout_ms, reason, actor, keep_going } = request;
         let caller = &caller.acting_as(&actor);
         caller.require_submitter_or_slurm_job("change the timeout of a run")?;
-        let cause = caller.cause(&actor, reason)?;
-        let ids =
-            self.locate_all_own(caller, ids, "change the timeout of another user's run").await?;
-        let other_owners = self.other_owners(caller, &ids).await?;
+        let cause = &caller.cause(&actor, reason)?;
+        let right = Right::Own("change the timeout of another user's run");
+        let selection = self.select(caller, Ids::list(ids, keep_going), right).await?;
 
-        let handle = self.handle_for(caller);
+        let control = selection.run_control();
         let may_raise = caller.may_change_all();
-        let mut runs = Vec::new();
-        for id in ids {
-            runs.push(
-                handle
-                    .run_control()
-                    .set_timeout(&id, timeout_ms, may_raise, cause.clone())
-                    .await?
-                    .0,
-            );
-        }
-
-        let mut warnings = Vec::new();
-        for run in &runs {
-            warnings.extend(self.timeout_warnings(*run).await);
-        }
-        Ok(SetTimeoutResponse { runs, warnings, other_owners })
+        let set = |Located { id, .. }| async move {
+            Ok(control.set_timeout(&id, timeout_ms, may_raise, cause.clone()).await?.0)
+        };
+        let Changed { done, refused, other_owners } = selection.change_each(set).await?;
+        let warnings = self.timeout_warnings(&done).await;
+        Ok(SetTimeoutResponse { runs: done, warnings, other_owners, refused })
     }
 
     pub(crate) async fn update_run(
@@ -116,7 +101,7 @@ impl Service {
         caller.require_submitter_or_slurm_job("update a run")?;
         let cause = caller.cause(&actor, reason)?;
         let id = self.locate_own(caller, &id, "update another user's run").await?;
-        let other_owners = self.other_owners(caller, std::slice::from_ref(&id)).await?;
+        let other_owners = self.other_owners(caller, &id).await?;
 
         let links =
             after.map(|after| proto::job::JobGraph { after: after.runs, ..Default::default() });
@@ -130,16 +115,24 @@ impl Service {
         let run = handle.run_control().update(&id, update, caller.may_change_all(), cause).await?.0;
         let mut warnings = Vec::new();
         if timeout_ms.is_some() {
-            warnings = self.timeout_warnings(run).await;
+            warnings = self.timeout_warnings(&[run]).await;
         }
         Ok(UpdatedRun { run, other_owners, warnings })
     }
 
-    /// Says what may end the attempts of a run before the timeout that it has just got.
-    async fn timeout_warnings(&self, run: u64) -> Vec<String> {
-        let view = self.handle.state().view().await.ok();
-        let of_drain = view.and_then(|view| drain_warning(&view, RunId(run)));
-        self.old_timeout_warning(run).await.into_iter().chain(of_drain).collect()
+    /// Says what may end the attempts of runs before the timeout that they have just got.
+    async fn timeout_warnings(&self, runs: &[u64]) -> Vec<String> {
+        let Ok(view) = self.handle.state().view().await else { return Vec::new() };
+        let service = self.stale();
+        let mut warnings = Vec::new();
+        for &run in runs {
+            // `why` takes too long to ask it about each of many runs.
+            if has_attempt_on_silent_node(&view, RunId(run)) {
+                warnings.extend(service.old_timeout_warning(run).await);
+            }
+            warnings.extend(drain_warning(&view, RunId(run)));
+        }
+        warnings
     }
 
     /// Returns a warning if `run`, whose timeout was just changed, has attempts on nodes that do not respond.
@@ -161,6 +154,12 @@ impl Service {
             "{nodes}, the old timeout applies there, and may still end the tasks of run {run}"
         ))
     }
+}
+
+fn has_attempt_on_silent_node(view: &View, id: RunId) -> bool {
+    let Some(run) = view.state.run(id) else { return false };
+    let mut attempts = run.tasks.iter().flat_map(|task| task.live.values());
+    attempts.any(|live| !view.answers(live.node))
 }
 
 /// Returns a warning if an attempt of a run could still be running when the planned drain of its node begins.

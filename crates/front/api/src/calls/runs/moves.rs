@@ -19,7 +19,7 @@ impl Service {
         let cause = caller.cause(&actor, reason)?;
         let id = self.locate_own(caller, &id, "move a task of another user's run").await?;
         let to = Some(to.as_str()).filter(|to| !to.is_empty());
-        let other_owners = self.other_owners(caller, std::slice::from_ref(&id)).await?;
+        let other_owners = self.other_owners(caller, &id).await?;
         let moved = self.handle_for(caller).run_control().move_elements(&id, to, cause).await?;
         Ok(MoveElementsResponse { other_owners, ..moved })
     }

@@ -61,7 +61,7 @@ impl Service {
         let timeout_ms = request.timeout_ms;
         let changes = Changes { job, has_new_files, memory_bytes, timeout_ms, narrowing };
 
-        let other_owners = self.other_owners(caller, std::slice::from_ref(&id)).await?;
+        let other_owners = self.other_owners(caller, &id).await?;
         let handle = self.handle_for(caller);
         let key = &request.idempotency_key;
         let mut submitted = handle.reruns().rerun(&id, &states, changes, actor, key).await?;

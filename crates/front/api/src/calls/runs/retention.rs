@@ -9,6 +9,7 @@ use node_services::query::{Need, Purged};
 use proto::api::*;
 
 use super::filter;
+use super::many::{Changed, Ids, Located, Right};
 use crate::auth::caller::Caller;
 use crate::calls::Service;
 
@@ -48,19 +49,18 @@ impl Service {
         caller: &Caller,
         request: KeepRunsRequest,
     ) -> Result<KeepRunsResponse, Refused> {
-        let KeepRunsRequest { ids, undo, reason, actor } = request;
+        let KeepRunsRequest { ids, undo, reason, actor, keep_going } = request;
         let caller = &caller.acting_as(&actor);
         caller.require_role(Role::Submitter, "keep a run")?;
-        let cause = caller.cause(&actor, reason)?;
-        let ids = self.locate_all_own(caller, ids, "keep another user's run").await?;
-        let other_owners = self.other_owners(caller, &ids).await?;
+        let cause = &caller.cause(&actor, reason)?;
+        let right = Right::Own("keep another user's run");
+        let selection = self.select(caller, Ids::list(ids, keep_going), right).await?;
 
-        let handle = self.handle_for(caller);
-        let mut runs = Vec::new();
-        for id in ids {
-            runs.push(handle.run_control().keep(&id, undo, cause.clone()).await?.0);
-        }
-        Ok(KeepRunsResponse { runs, is_kept: !undo, other_owners })
+        let control = selection.run_control();
+        let keep =
+            |Located { id, .. }| async move { Ok(control.keep(&id, undo, cause.clone()).await?.0) };
+        let Changed { done, refused, other_owners } = selection.change_each(keep).await?;
+        Ok(KeepRunsResponse { runs: done, is_kept: !undo, other_owners, refused })
     }
 }
 

@@ -72,27 +72,40 @@ impl Service {
         caller.require_run_of(&job, what).map(|()| id)
     }
 
-    /// The same for several.
-    pub(crate) async fn locate_all_own(
+    /// The id to go on with, if the caller may cancel its run. A task may cancel only the children of its own.
+    pub(super) async fn locate_to_cancel(
         &self,
         caller: &Caller,
-        ids: Vec<String>,
-        what: &str,
-    ) -> Result<Vec<String>, Refused> {
-        let mut found = Vec::new();
-        for id in crate::calls::checked_ids(ids)? {
-            found.push(self.locate_own(caller, &id, what).await?);
+        id: &str,
+    ) -> Result<String, Refused> {
+        let (_, found) = self.locate_for(caller, id, Purpose::Change).await?;
+        if caller.may_change_all() {
+            return Ok(found);
         }
-        Ok(found)
+        let job = self.handle.runs().job_spec(&found).await?;
+        if caller.owner != job.owner && self.waits_for(caller, &found).await {
+            return Ok(found);
+        }
+        if !caller.narrowing.has_job(&job.namespace, &job.name) {
+            caller.require_submitter_or_task("cancel a run")?;
+        }
+        caller.require_owner(&job.owner, "cancel another user's run")?;
+        let run_of = |task: model::Parent| task.attempt.element.run;
+        match caller.parent().map(run_of) {
+            Some(own) if job.graph.parent.map(run_of) != Some(own) => Err(Refused::forbidden(
+                format!("`{id}` is not a child of run {own}, so its tasks cannot cancel it"),
+            )),
+            _ => Ok(found),
+        }
     }
 
-    /// The runs that are not the caller's own, among those that these located ids refer to.
+    /// The run that this located id refers to, unless it is the caller's own.
     pub(crate) async fn other_owners(
         &self,
         caller: &Caller,
-        ids: &[String],
+        id: &str,
     ) -> Result<Vec<RunOwner>, Refused> {
-        self.handle.runs().other_owners(&caller.observer(), ids).await
+        Ok(Vec::from_iter(self.handle.runs().other_owner(&caller.observer(), id).await?))
     }
 }
 

@@ -107,7 +107,8 @@ impl NodePoller {
         background::Isolated.spawn("cancel", async move {
             let reason = "asked for in top".to_owned();
             let actor = user::actor();
-            let request = CancelRequest { ids: vec![id.clone()], reason, actor, force: false };
+            let request =
+                CancelRequest { ids: vec![id.clone()], reason, actor, ..Default::default() };
             let message = match client.rpc.cancel(request).await {
                 Ok(_) => format!("`{id}` is being canceled"),
                 Err(status) => client.failure(&format!("cancel `{id}`"), &status).message,

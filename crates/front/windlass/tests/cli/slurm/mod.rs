@@ -3,6 +3,7 @@
 mod clients;
 mod dependencies;
 mod hung_home;
+mod many_jobs;
 mod queries;
 mod rights;
 mod sbatch;

@@ -314,7 +314,7 @@ impl Follow {
             ids: vec![run.to_string()],
             reason: "Ctrl-C".to_owned(),
             actor: user::actor(),
-            force: false,
+            ..CancelRequest::default()
         });
         tokio::select! {
             answer = call => match answer {
