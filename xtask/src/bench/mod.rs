@@ -50,6 +50,7 @@ mod snapshot;
 mod submit;
 mod sweeps;
 mod table;
+mod wide;
 mod workers;
 mod year;
 
@@ -106,6 +107,7 @@ const SCALE: &[Work] = &[
     Work { name: "pools", rows: pools::rows },
     Work { name: "dashboard", rows: dashboard::rows },
     Work { name: "year", rows: year::rows },
+    Work { name: "wide", rows: wide::rows },
     Work { name: "scale", rows: scale::rows },
     Work { name: "plan", rows: plan::rows },
     Work { name: "etcd", rows: etcd::rows },
