@@ -137,8 +137,8 @@ pub(super) const IN_TESTS: &[Rule] = &[
     Rule {
         name: "quota is not kept",
         file: "crates/core/reactor/src/placement/capacity/allowance.rs",
-        from: "competes && !is_own_claim &&",
-        to: "competes && is_own_claim &&",
+        from: "allowance.deduct(&self.claims.kept_from(request, limit));",
+        to: "let _ = (&mut allowance, self.claims.kept_from(request, limit));",
     },
 ];
 

@@ -16,6 +16,8 @@ use state_machine::sharing::PlacedCounts;
 use state_machine::{Locks, Shape, State};
 
 use super::allocation::Allocation;
+use super::claimed::{Claim, Claims, Kept, Limit};
+use super::replan::ReplanTimer;
 use super::stranded::stranded_cpu_milli;
 use super::window::BackfillWindow;
 use crate::placement::request::Request;
@@ -29,7 +31,7 @@ pub(crate) struct Allowances<'a> {
     /// The stranded CPUs of each shape of children that the plan has looked up so far.
     stranded_milli: BTreeMap<&'a Shape, u64>,
     locks: Locks,
-    claims: Vec<Claim<'a>>,
+    claims: Claims<'a>,
     /// The tasks that need locks, and will start once the attempts that they preempt have exited.
     /// Their locks already count as taken in this plan.
     promised: Vec<Request<'a>>,
@@ -44,13 +46,6 @@ pub(crate) struct Allowance<'a> {
     generation: u32,
     quota: Option<QuotaUse>,
     locks: Locks,
-}
-
-/// The quota and locks that are kept for a waiting task's next element, or for its whole gang.
-pub(crate) struct Claim<'a> {
-    pub(crate) request: Request<'a>,
-    pub(crate) window: Rc<BackfillWindow>,
-    generation: u32,
 }
 
 #[derive(Clone, Debug)]
@@ -115,13 +110,13 @@ impl QuotaUse {
 }
 
 impl<'a> Allowances<'a> {
-    pub(crate) fn new(state: &'a State) -> Allowances<'a> {
+    pub(crate) fn new(state: &'a State, now_ms: u64) -> Allowances<'a> {
         Allowances {
             state,
             quotas: BTreeMap::new(),
             stranded_milli: BTreeMap::new(),
             locks: state.locks().clone(),
-            claims: Vec::new(),
+            claims: Claims::new(now_ms),
             promised: Vec::new(),
         }
     }
@@ -147,35 +142,40 @@ impl<'a> Allowances<'a> {
 
     /// Returns the quota and locks available to `request`, without those that are kept for other
     /// waiting tasks (see [`Self::claims_against`]). `None` means unlimited.
-    pub(crate) fn after_claims(
-        &mut self,
-        request: &Request<'a>,
-        now_ms: u64,
-    ) -> Option<Allowance<'a>> {
+    pub(crate) fn after_claims(&mut self, request: &Request<'a>) -> Option<Allowance<'a>> {
         let mut allowance = self.ignoring_claims(request)?;
-        for claim in self.claims_against(request, now_ms) {
-            allowance.deduct(claim);
+        for limit in self.limits_of(request) {
+            allowance.deduct(&self.claims.kept_from(request, limit));
         }
         Some(allowance)
     }
 
-    /// Returns the claims that `request` must respect. A [`Claim`] keeps quota and locks for
-    /// another waiting element. It affects `request` if both need the same quota or the same lock.
-    ///
+    /// Returns the claims on `limit` that `request` must respect, in the order in which they were made.
     /// A claim is left out if `request` qualifies as backfill ahead of the waiting element.
-    pub(crate) fn claims_against<'s>(
-        &'s self,
-        request: &'s Request<'a>,
-        now_ms: u64,
-    ) -> impl Iterator<Item = &'s Claim<'a>> {
-        let has_quota = self.quotas.get(&*request.shape.owner).is_some_and(Option::is_some);
-        self.claims.iter().filter(move |Claim { request: claimant, window, .. }| {
-            let is_own_claim = claimant.task() == request.task()
-                && claimant.first_ordinal == request.first_ordinal;
-            let competes = (has_quota && claimant.shape.owner == request.shape.owner)
-                || claimant.locks().iter().any(|(name, _)| request.locks().get(name) > 0);
-            competes && !is_own_claim && !window.admits(now_ms, request.run_time)
-        })
+    pub(crate) fn claims_against(
+        &self,
+        request: &Request<'a>,
+        limit: Limit<'a>,
+    ) -> impl Iterator<Item = &Claim<'a>> {
+        self.claims.against(request, limit)
+    }
+
+    /// Requests a new plan for the time at which `request` might overtake one of the claims against it.
+    pub(crate) fn replan_after_refusal(&mut self, request: &Request<'a>, replan: &ReplanTimer) {
+        for limit in self.limits_of(request) {
+            for window in self.claims.first_to_open(request, limit) {
+                replan.request_after_refusal(window, request.run_time);
+            }
+        }
+    }
+
+    /// Returns the window that closes last among those of the claims against `request`.
+    pub(crate) fn last_window_against(
+        &mut self,
+        request: &Request<'a>,
+    ) -> Option<Rc<BackfillWindow>> {
+        let limits = self.limits_of(request);
+        self.claims.last_to_close(request, limits).cloned()
     }
 
     /// Counts the quota and locks of `count` elements as used.
@@ -191,7 +191,8 @@ impl<'a> Allowances<'a> {
 
     pub(crate) fn claim(&mut self, request: Request<'a>, window: Rc<BackfillWindow>) {
         let generation = self.state.generation_of(request.shape);
-        self.claims.push(Claim { request, window, generation });
+        let limits = self.limits_of(&request);
+        self.claims.add(Claim { request, window, generation }, limits);
     }
 
     /// Records that quota and locks are kept for `request` while it waits for preempted attempts to end.
@@ -214,6 +215,13 @@ impl<'a> Allowances<'a> {
         let first = self.promised.iter().find(|other| other.locks().get(lock) > 0)?;
         let wanted = request.locks().get(lock).saturating_mul(request.shape.at_once());
         (self.state.locks().free(lock) >= wanted).then(|| first.task())
+    }
+
+    /// Returns the locks of the request, and the quota of its owner if there is one.
+    fn limits_of(&mut self, request: &Request<'a>) -> impl Iterator<Item = Limit<'a>> + use<'a> {
+        let owner = &*request.shape.owner;
+        let quota = self.quota_of(owner).map(|_| Limit::Quota(owner));
+        request.locks().iter().map(|(name, _)| Limit::Lock(name)).chain(quota)
     }
 
     fn stranded_milli(&mut self, shape: &'a Shape) -> u64 {
@@ -329,21 +337,19 @@ impl Allowance<'_> {
         }
     }
 
-    /// Counts the quota and locks that are kept for another waiting task as used.
-    pub(crate) fn deduct(&mut self, claim: &Claim<'_>) {
-        let request = &claim.request;
-        let count = request.shape.at_once();
-        self.locks.take(request.locks(), count);
-        if let Some(quota) = &mut self.quota
-            && &*request.shape.owner == self.owner
-        {
-            quota.used.add(&request.demand.amounts().times(count));
-            quota.placed.add(claim.generation, count);
-            // The CPUs of waiting parents count for any other waiting task, so a child that used
-            // their quota would delay that task.
-            if !request.shape.is_distributed_child() && request.demand.wants.cpu_milli > 0 {
-                quota.used.resources.cpu_milli += std::mem::take(&mut quota.waived_milli);
-            }
+    /// Counts the quota and locks that are kept for other waiting tasks as used.
+    pub(crate) fn deduct(&mut self, kept: &Kept) {
+        self.locks.take(&kept.locks, 1);
+        let Some(quota) = &mut self.quota else { return };
+
+        quota.used.add(&kept.amounts);
+        for (generation, count) in &kept.elements {
+            quota.placed.add(*generation, *count);
+        }
+        // The CPUs of waiting parents count for any other waiting task, so a child that used
+        // their quota would delay that task.
+        if kept.cpu_claims > 0 {
+            quota.used.resources.cpu_milli += std::mem::take(&mut quota.waived_milli);
         }
     }
 

@@ -14,7 +14,7 @@ const GUARANTEE_MS_MAX: u64 = 10 * 60_000;
 
 /// The period until a waiting task starts, during which shorter tasks may use the resources that
 /// are kept for it. All times are Unix milliseconds.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct BackfillWindow {
     /// The expected start of the waiting task, by which backfilled tasks should have ended.
     pub(crate) closes_ms: u64,
@@ -71,6 +71,13 @@ impl BackfillWindow {
         let expected_end_ms = start_ms.saturating_add(self.trusted_ms(run_time));
         let keeps_deadline = self.deadline_ms.is_some_and(|deadline| latest_end_ms < deadline);
         self.accepts_guesses(start_ms) && (expected_end_ms < self.closes_ms || keeps_deadline)
+    }
+
+    /// Returns a window that admits the same tasks as this one at `now_ms`. The result is equal for
+    /// windows that differ only in when they began, or will begin, to accept guesses.
+    pub(super) fn as_seen_at(&self, now_ms: u64) -> BackfillWindow {
+        let guesses_from_ms = if self.accepts_guesses(now_ms) { 0 } else { u64::MAX };
+        BackfillWindow { guesses_from_ms, ..self.clone() }
     }
 
     /// Returns the run time by which a task is judged while guesses are accepted. A wrong guess

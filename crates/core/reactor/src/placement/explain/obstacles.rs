@@ -6,7 +6,7 @@ use model::NodeId;
 use state_machine::queue::QueuedTask;
 use state_machine::{Shape, State};
 
-use crate::placement::capacity::{Allowance, Allowances, Candidates};
+use crate::placement::capacity::{Allowance, Allowances, Candidates, Limit};
 use crate::placement::forecast::WaitingTask;
 use crate::placement::output::Obstacle;
 use crate::placement::place::{Draft, gang};
@@ -15,13 +15,13 @@ use crate::placement::request::{Request, ReservationMode};
 /// Returns the quota and locks that block a task with this `shape`. Assumes that the task is first
 /// in the queue.
 pub fn quota_and_lock_obstacles(state: &State, shape: &Shape) -> Vec<Obstacle> {
-    of_allowance(&mut Allowances::new(state), &Request::for_shape(shape), state.time_ms())
+    of_allowance(&mut Allowances::new(state, state.time_ms()), &Request::for_shape(shape))
 }
 
 /// Returns all reasons why the task cannot start at this point in the plan.
 pub(super) fn of_task<'a>(draft: &mut Draft<'a>, task: &WaitingTask<'a>) -> Vec<Obstacle> {
     let candidates = &draft.candidates;
-    let mut obstacles = of_allowance(&mut draft.allowances, &task.request, candidates.now_ms);
+    let mut obstacles = of_allowance(&mut draft.allowances, &task.request);
     obstacles.extend(of_reservations(candidates, task));
     obstacles.extend(of_gang(candidates, task));
     obstacles
@@ -36,16 +36,13 @@ pub(super) fn until_exit(draft: &Draft<'_>, task: &WaitingTask<'_>) -> Vec<Obsta
 }
 
 /// Returns one obstacle if the request exceeds its quota, and one for each lock that it cannot get.
-fn of_allowance<'a>(
-    allowances: &mut Allowances<'a>,
-    request: &Request<'a>,
-    now_ms: u64,
-) -> Vec<Obstacle> {
-    let Some(after_claims) = allowances.after_claims(request, now_ms) else { return Vec::new() };
+fn of_allowance<'a>(allowances: &mut Allowances<'a>, request: &Request<'a>) -> Vec<Obstacle> {
+    let Some(after_claims) = allowances.after_claims(request) else { return Vec::new() };
     let mut obstacles = Vec::new();
 
     if let Some(shortage) = after_claims.quota_shortage(request) {
-        let claimed_by = decisive_claim(allowances, request, now_ms, |allowance| {
+        let quota = Limit::Quota(&request.shape.owner);
+        let claimed_by = decisive_claim(allowances, request, quota, |allowance| {
             allowance.quota_shortage(request).is_some()
         });
         // Prefer to report `real_shortage`, which counts only the quota that is in use. `shortage`
@@ -56,7 +53,7 @@ fn of_allowance<'a>(
     }
 
     for name in after_claims.unavailable_locks(request) {
-        let claimant = decisive_claim(allowances, request, now_ms, |allowance| {
+        let claimant = decisive_claim(allowances, request, Limit::Lock(name), |allowance| {
             allowance.unavailable_locks(request).any(|other| other == name)
         });
         let claimed_by = claimant.or_else(|| allowances.promised_to(request, name));
@@ -65,7 +62,7 @@ fn of_allowance<'a>(
     obstacles
 }
 
-/// Returns the waiting task that keeps `request` from getting quota or a lock.
+/// Returns the waiting task that keeps `request` from getting enough of `limit`.
 ///
 /// Starts with the unused quota and locks, and deducts what is kept for each waiting task in turn.
 /// The result is the first task whose deduction makes `is_too_small` true. The result is `None` if
@@ -73,7 +70,7 @@ fn of_allowance<'a>(
 fn decisive_claim<'a>(
     allowances: &mut Allowances<'a>,
     request: &Request<'a>,
-    now_ms: u64,
+    limit: Limit<'a>,
     is_too_small: impl Fn(&Allowance<'a>) -> bool,
 ) -> Option<QueuedTask> {
     let mut allowance = allowances.ignoring_claims(request)?;
@@ -81,8 +78,8 @@ fn decisive_claim<'a>(
         return None;
     }
 
-    for claim in allowances.claims_against(request, now_ms) {
-        allowance.deduct(claim);
+    for claim in allowances.claims_against(request, limit) {
+        allowance.deduct(&claim.kept_of(limit));
         if is_too_small(&allowance) {
             return Some(claim.request.task());
         }

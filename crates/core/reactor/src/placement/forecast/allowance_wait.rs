@@ -30,7 +30,7 @@ impl AllowanceWait {
     pub(crate) fn of<'a>(draft: &mut Draft<'a>, task: &WaitingTask<'a>) -> Option<AllowanceWait> {
         let request = task.request_with_loan();
         let now_ms = draft.candidates.now_ms;
-        let allowance = draft.allowances.after_claims(&request, now_ms)?;
+        let allowance = draft.allowances.after_claims(&request)?;
         if allowance.fit_count(&request) > 0 {
             return None;
         }
@@ -146,11 +146,7 @@ fn find_blockers<'h, 'a>(
 /// The missing quota or locks may be kept for other waiting tasks. The period then ends when the
 /// last of those tasks is expected to start. Otherwise the quota or locks belong to elements that
 /// are about to start, and the period is empty.
-fn window_behind_claims<'a>(draft: &Draft<'a>, request: &Request<'a>) -> Rc<BackfillWindow> {
-    let now_ms = draft.candidates.now_ms;
-    let claims = draft.allowances.claims_against(request, now_ms);
-    match claims.max_by_key(|claim| claim.window.closes_ms) {
-        Some(latest) => latest.window.clone(),
-        None => Rc::new(BackfillWindow::closed(now_ms)),
-    }
+fn window_behind_claims<'a>(draft: &mut Draft<'a>, request: &Request<'a>) -> Rc<BackfillWindow> {
+    let last = draft.allowances.last_window_against(request);
+    last.unwrap_or_else(|| Rc::new(BackfillWindow::closed(draft.candidates.now_ms)))
 }

@@ -312,8 +312,7 @@ impl<'a> Preemption<'a> {
         request: &Request<'a>,
         victims: &[Preemptible],
     ) -> bool {
-        let Some(mut allowance) = draft.allowances.after_claims(request, draft.candidates.now_ms)
-        else {
+        let Some(mut allowance) = draft.allowances.after_claims(request) else {
             return true;
         };
         let is_victim =
@@ -348,7 +347,7 @@ impl<'a> Preemption<'a> {
         draft: &mut Draft<'a>,
         request: &Request<'a>,
     ) -> Option<Vec<Preemptible>> {
-        let mut allowance = draft.allowances.after_claims(request, draft.candidates.now_ms)?;
+        let mut allowance = draft.allowances.after_claims(request)?;
         let running = draft.candidates.running_anywhere();
         let holders: Vec<&Allocation> = running
             .iter()

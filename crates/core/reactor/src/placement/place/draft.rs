@@ -71,8 +71,8 @@ impl<'a> Draft<'a> {
         Draft {
             state,
             input,
+            allowances: Allowances::new(state, candidates.now_ms),
             candidates,
-            allowances: Allowances::new(state),
             gangs: Vec::new(),
             rejected: Vec::new(),
             parallel_left: BTreeMap::new(),
@@ -152,16 +152,13 @@ impl<'a> Draft<'a> {
     /// The result can be 0 because the quota or locks are kept for other waiting tasks. This method
     /// then schedules a new plan for the time when `request` might overtake those tasks.
     pub(crate) fn allowed_count(&mut self, request: &Request<'a>) -> u64 {
-        let now_ms = self.candidates.now_ms;
-        let Some(allowance) = self.allowances.after_claims(request, now_ms) else {
+        let Some(allowance) = self.allowances.after_claims(request) else {
             return u64::MAX;
         };
 
         let count = allowance.fit_count(request);
         if count == 0 {
-            for claim in self.allowances.claims_against(request, now_ms) {
-                self.candidates.replan.request_after_refusal(&claim.window, request.run_time);
-            }
+            self.allowances.replan_after_refusal(request, &self.candidates.replan);
         }
         count
     }
