@@ -76,6 +76,7 @@ impl State {
             .map(|command| self.apply_command(&mut context, command.kind.as_ref()))
             .collect();
         avoidance::review(self, &mut context);
+        self.runs.encode_held();
         Applied { answers, events: context.events, refused: None }
     }
 

@@ -27,6 +27,7 @@ pub mod extensions;
 mod fire;
 pub mod fit;
 mod graph;
+mod held_run;
 mod idle_gpus;
 mod invariants;
 pub mod jobs;

@@ -65,7 +65,7 @@ pub(crate) fn note_end(
 pub(crate) fn start_missing(state: &mut State) {
     let now_ms = state.time_ms;
     let mut expired = Vec::new();
-    for (id, run) in state.runs.graphs() {
+    for (id, run) in state.runs.iter().filter(|(_, run)| run.graph.is_some()) {
         for ((task, spec), position) in run.tasks.iter().zip(&run.spec.tasks).zip(0..) {
             let waited_ms = task.ready_ms.map_or(0, |ready_ms| now_ms.saturating_sub(ready_ms));
             if (1..=waited_ms).contains(&spec.pending_timeout_ms) && !task.queued.is_empty() {

@@ -2,7 +2,7 @@
 //!
 //! A run that has not changed since it was submitted is stored as its encoded job, which takes a
 //! tenth of the memory, so that a million different jobs can be queued. It is decoded at the first
-//! change.
+//! change. A run that is held before it has started is encoded again (see [`HeldRun`]).
 
 use std::fmt;
 use std::sync::Arc;
@@ -10,6 +10,7 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use model::RunId;
 
+use crate::held_run::HeldRun;
 use crate::queue_limits::{self, QueueUse};
 use crate::run::Run;
 
@@ -21,6 +22,8 @@ pub struct Runs {
     by_owner: OrdMap<Arc<str>, QueueUse>,
     /// The latest run, decoded, while it is unchanged. It is usually placed a moment later.
     latest: Option<(RunId, Arc<Run>)>,
+    /// The held runs that the current batch has created, held or decoded.
+    decoded_held: Vec<RunId>,
 }
 
 /// Without the decoded run, which is a cache and no part of the state.
@@ -34,12 +37,26 @@ impl fmt::Debug for Runs {
     }
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(crate) enum StoredRun {
     /// An unchanged run: the time of its submission in 8 bytes, followed by the encoded job.
     Fresh(Arc<[u8]>),
     /// A run that has changed since its submission, and the size of its encoded form in bytes.
     Touched(Arc<Run>, u64),
+    /// The same for a held run that is stored as its job.
+    Held(Arc<HeldRun>, u64),
+}
+
+/// A held run looks the same in either form, because the form is no part of the state.
+impl fmt::Debug for StoredRun {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            StoredRun::Fresh(bytes) => f.debug_tuple("Fresh").field(bytes).finish(),
+            StoredRun::Touched(_, bytes) | StoredRun::Held(_, bytes) => {
+                f.debug_tuple("Touched").field(&self.to_run()).field(bytes).finish()
+            }
+        }
+    }
 }
 
 impl StoredRun {
@@ -62,13 +79,14 @@ impl StoredRun {
     fn bytes(&self) -> u64 {
         match self {
             StoredRun::Fresh(bytes) => bytes.len() as u64,
-            StoredRun::Touched(_, bytes) => *bytes,
+            StoredRun::Touched(_, bytes) | StoredRun::Held(_, bytes) => *bytes,
         }
     }
 
     fn to_run(&self) -> Arc<Run> {
         match self {
             StoredRun::Touched(run, _) => run.clone(),
+            StoredRun::Held(held, _) => Arc::new(held.decode()),
             StoredRun::Fresh(bytes) => {
                 let (submitted_ms, job) = split_fresh(bytes);
                 let run = proto::decode_job(job)
@@ -140,12 +158,24 @@ impl Runs {
         }
     }
 
-    /// Returns a run if it has changed since its submission, which needs no decoding.
+    /// Returns a run if it has changed since its submission. That needs no decoding, except once
+    /// for a held run, which then stays decoded.
     pub fn get_if_decoded(&self, run: RunId) -> Option<&Run> {
         match self.by_id.get(&run)? {
             StoredRun::Touched(run, _) => Some(run),
+            StoredRun::Held(held, _) => Some(held.as_run()),
             StoredRun::Fresh(_) => None,
         }
+    }
+
+    /// The number of runs that are in memory in decoded form.
+    pub fn decoded_count(&self) -> usize {
+        let is_decoded = |stored: &&StoredRun| match stored {
+            StoredRun::Fresh(_) => false,
+            StoredRun::Touched(..) => true,
+            StoredRun::Held(held, _) => held.is_decoded(),
+        };
+        self.by_id.values().filter(is_decoded).count()
     }
 
     /// The ids of all runs, in order.
@@ -158,7 +188,8 @@ impl Runs {
         self.by_id.iter().map(|(id, stored)| (*id, stored.to_run()))
     }
 
-    /// The runs that are graphs, in order. No other run is decoded.
+    /// The runs that are graphs, in order. No run is decoded, so a held one may be missing if it has
+    /// no children, and waits for no other run and no approval.
     pub fn graphs(&self) -> impl Iterator<Item = (RunId, &Run)> {
         self.by_id.iter().filter_map(|(id, stored)| match stored {
             StoredRun::Touched(run, _) if run.graph.is_some() => Some((*id, &**run)),
@@ -170,7 +201,7 @@ impl Runs {
     pub fn reruns(&self) -> impl Iterator<Item = (RunId, RunId)> {
         self.by_id.iter().filter_map(|(id, stored)| match stored {
             StoredRun::Touched(run, _) => Some((*id, run.rerun_of?)),
-            StoredRun::Fresh(_) => None,
+            StoredRun::Fresh(_) | StoredRun::Held(..) => None,
         })
     }
 
@@ -192,7 +223,27 @@ impl Runs {
         own.bytes += stored.bytes();
 
         self.bytes += stored.bytes();
+        if matches!(&stored, StoredRun::Touched(new, _) if new.held.is_some()) {
+            self.note_held(run);
+        }
         self.by_id.insert(run, stored);
+    }
+
+    /// Has [`Self::encode_held`] look at a run.
+    pub(crate) fn note_held(&mut self, run: RunId) {
+        self.decoded_held.push(run);
+    }
+
+    /// Stores the held runs that have just changed as their jobs, where that loses nothing.
+    pub(crate) fn encode_held(&mut self) {
+        for id in std::mem::take(&mut self.decoded_held) {
+            if let Some(StoredRun::Touched(run, bytes)) = self.by_id.get(&id)
+                && let Some(held) = HeldRun::of(run)
+            {
+                let stored = StoredRun::Held(Arc::new(held), *bytes);
+                self.by_id.insert(id, stored);
+            }
+        }
     }
 
     /// Keeps the decoded form of a run that was just inserted unchanged.
@@ -202,25 +253,32 @@ impl Runs {
 
     pub(crate) fn get_mut(&mut self, run: RunId) -> Option<&mut Run> {
         let stored = self.by_id.get_mut(&run)?;
-        if let StoredRun::Fresh(_) = stored {
+        if let StoredRun::Held(..) = stored {
+            self.decoded_held.push(run);
+        }
+        if !matches!(stored, StoredRun::Touched(..)) {
             let latest = self.latest.take_if(|(id, _)| *id == run);
             let decoded = latest.map_or_else(|| stored.to_run(), |(_, latest)| latest);
             *stored = StoredRun::Touched(decoded, stored.bytes());
         }
         match stored {
             StoredRun::Touched(run, _) => Some(Arc::make_mut(run)),
-            StoredRun::Fresh(_) => None,
+            StoredRun::Fresh(_) | StoredRun::Held(..) => None,
         }
     }
 
-    /// Replaces a run whose job is the same. One that is stored as its job takes only the time of
-    /// its submission.
+    /// Replaces a run whose job is the same. An unchanged one takes only the time of its submission.
     pub(crate) fn replace(&mut self, id: RunId, run: Run) {
         self.latest.take_if(|(latest, _)| *latest == id);
+        if run.held.is_some() {
+            self.note_held(id);
+        }
         let Some(stored) = self.by_id.get_mut(&id) else { return };
         *stored = match stored {
             StoredRun::Fresh(bytes) => StoredRun::fresh(run.submitted_ms, split_fresh(bytes).1),
-            StoredRun::Touched(_, bytes) => StoredRun::Touched(Arc::new(run), *bytes),
+            StoredRun::Touched(_, bytes) | StoredRun::Held(_, bytes) => {
+                StoredRun::Touched(Arc::new(run), *bytes)
+            }
         };
     }
 

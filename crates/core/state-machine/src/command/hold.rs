@@ -27,6 +27,7 @@ pub(crate) fn hold(
     let left = run.tasks.iter().map(|task| task.unfinished()).sum::<u64>();
     state.update_queue_of_run(id);
     withdrawal::of_run(state, context, id);
+    state.runs.note_held(id);
     context.record_change(Change::new(Action::Hold, id.to_string(), &because, hold.from.as_ref()));
     Ok(Answer::Held(proto::peer::Held { waiting: left - running, running }))
 }

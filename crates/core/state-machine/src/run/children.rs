@@ -32,7 +32,7 @@ impl Child {
 }
 
 /// The children of a run, including those that have ended.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Children {
     all: OrdMap<ChildKey, Child>,
     live: OrdSet<ChildKey>,

@@ -12,7 +12,7 @@ use super::Run;
 use super::children::{Child, ChildKey, Children};
 
 /// The part of a run that only graphs have.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GraphRun {
     /// The edges.
     pub topology: Arc<Topology>,

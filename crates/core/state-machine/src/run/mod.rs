@@ -36,7 +36,7 @@ pub use values::NoValue;
 pub use verdict::Verdict;
 
 /// A run: one execution of a job.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Run {
     /// The job as it was submitted.
     pub spec: Arc<JobSpec>,
@@ -63,7 +63,7 @@ pub struct Run {
 }
 
 /// A task of a run.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TaskRun {
     /// Ordinals of the elements that wait for other tasks or runs, or for an approval.
     pub blocked: RangeSet,

@@ -23,7 +23,7 @@ pub struct Progress {
 
 /// The progress of the unfinished elements of a task, by ordinal. Most tasks have none, and then it
 /// takes one pointer.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TaskProgress(Option<Box<OrdMap<u32, Progress>>>);
 
 impl Progress {

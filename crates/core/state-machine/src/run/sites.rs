@@ -15,14 +15,14 @@ use super::Run;
 const FACTOR: u128 = 4;
 
 /// The ended attempts of a run, by their node and the bits of their GPUs.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Sites {
     counts: OrdMap<(NodeId, u64), Count>,
     /// The names of the nodes with failures. They are kept here, because a node may be removed.
     names: OrdMap<NodeId, String>,
 }
 
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Count {
     failed: u64,
     succeeded: u64,

@@ -11,10 +11,10 @@ use imbl::Vector;
 const FEW_MAX: usize = 8;
 
 /// A list of tasks.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tasks<T>(Store<T>);
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 enum Store<T> {
     Few(Vec<T>),
     Many(Box<Vector<Arc<T>>>),

@@ -290,6 +290,7 @@ impl StateBuilder {
         }
         let index_entry = RunIndexEntry::new(&run);
         self.state.insert_run(id, StoredRun::touched(run), &index_entry);
+        self.state.runs.encode_held();
         Ok(())
     }
 

@@ -235,12 +235,23 @@ fn run<'a>(
             let fresh = FreshRun { run: id.0, submitted_ms, job: job.to_vec() };
             Box::new(std::iter::once(Kind::Fresh(fresh)))
         }
-        StoredRun::Touched(run, _) => {
-            let tasks = run.tasks.iter().zip(0..);
-            let tasks = tasks.flat_map(move |(of, at)| task(state, of, at, unsuccessful(id, at)));
-            Box::new(std::iter::once(touched_run(id, run)).chain(tasks))
+        StoredRun::Touched(run, _) => Box::new(changed_run(state, id, run, unsuccessful)),
+        StoredRun::Held(held, _) => {
+            let items = Vec::from_iter(changed_run(state, id, &held.decode(), unsuccessful));
+            Box::new(items.into_iter())
         }
     }
+}
+
+fn changed_run<'a>(
+    state: &'a State,
+    id: RunId,
+    run: &'a Run,
+    unsuccessful: UnsuccessfulLookup<'a>,
+) -> impl Iterator<Item = Kind> + 'a {
+    let tasks = run.tasks.iter().zip(0..);
+    let tasks = tasks.flat_map(move |(of, at)| task(state, of, at, unsuccessful(id, at)));
+    std::iter::once(touched_run(id, run)).chain(tasks)
 }
 
 fn touched_run(id: RunId, run: &Run) -> Kind {

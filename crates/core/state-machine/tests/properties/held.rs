@@ -1,12 +1,13 @@
 //! Held runs, changed priorities, and what tasks require of their node.
 
-use model::{RunId, StopCause};
+use model::job::graph::JobGraph;
+use model::{JobSpec, RunId, StopCause, TaskSpec};
 use proto::record::{self, command::Kind};
 use state_machine::{Action, Answer, Event, Refusal};
 
 use crate::new_cluster;
 use crate::steps::{hold, node_id, place, register, release, report, set_priority, submit};
-use crate::world::World;
+use crate::world::{World, restored};
 
 fn try_place(world: &mut World, node: u8, run: u64) -> u64 {
     let ordinals = vec![record::Range { first: 0, last: 0 }];
@@ -16,6 +17,38 @@ fn try_place(world: &mut World, node: u8, run: u64) -> u64 {
         [Answer::Placed { count }] => count,
         ref other => panic!("{other:?}"),
     }
+}
+
+#[test]
+fn held_runs_that_have_not_started_are_not_kept_decoded() {
+    let mut world = new_cluster();
+    world.apply(register(0, 0, 3), (1, 1));
+    for starts_held in [true, false] {
+        let graph = JobGraph { starts_held, ..JobGraph::default() }.into();
+        let tasks = vec![TaskSpec::new(vec!["true".into()])];
+        let job = proto::encode_job(&JobSpec { graph, tasks, ..JobSpec::default() });
+        world.apply(Kind::SubmitJob(record::SubmitJob { job, ..Default::default() }), (1, 1));
+    }
+
+    // The checks of `World` would decode the runs.
+    let mut state = restored(&world.state, 100);
+    assert_eq!(state.runs().decoded_count(), 0, "a snapshot is read");
+    let mut apply = |kind: Kind| {
+        let last = world.batches.last().unwrap();
+        let commands = vec![record::Command { kind: Some(kind) }];
+        state.apply(state.applied() + 1, (1, 1), &record::Batch { commands, ..last.clone() });
+        (state.runs().len(), state.runs().decoded_count(), state.queue().iter().count())
+    };
+
+    let submit_held = JobSpec::clone(&world.state.run(RunId(1)).unwrap().spec);
+    let job = proto::encode_job(&submit_held);
+    assert_eq!(apply(Kind::SubmitJob(record::SubmitJob { job, ..Default::default() })), (3, 0, 1));
+    assert_eq!(apply(Kind::HoldRun(record::HoldRun { run: 2, ..Default::default() })), (3, 0, 0));
+    let set = record::SetPriority { run: 1, priority: 7, ..Default::default() };
+    assert_eq!(apply(Kind::SetPriority(set)), (3, 0, 0));
+    let release = record::ReleaseRun { run: 1, ..Default::default() };
+    assert_eq!(apply(Kind::ReleaseRun(release)), (3, 1, 1));
+    assert_eq!(state.run(RunId(1)).unwrap().spec.tasks[0].priority, 7);
 }
 
 #[test]
