@@ -8,14 +8,37 @@ const EPOCH: DateTime = civil::datetime(1970, 1, 1, 0, 0, 0, 0);
 
 /// `2026-11-20T16:50:03.123456Z`.
 pub fn rfc3339_us(us: u64) -> String {
-    let (date, time) = civil(us / 1_000_000);
-    format!("{date}T{time}.{:06}Z", us % 1_000_000)
+    rfc3339_with_fraction(us / 1_000_000, us % 1_000_000, 6)
 }
 
 /// `2026-11-20T16:50:03.123Z`.
 pub fn rfc3339_ms(ms: u64) -> String {
-    let (date, time) = civil(ms / 1000);
-    format!("{date}T{time}.{:03}Z", ms % 1000)
+    rfc3339_with_fraction(ms / 1000, ms % 1000, 3)
+}
+
+/// Lists have several instants in each row, and `format!` would be a large part of their cost.
+fn rfc3339_with_fraction(seconds: u64, fraction: u64, fraction_digits: u32) -> String {
+    let (date, time) = civil(seconds);
+    let parts = [
+        (date.year() as u32, 4, '-'),
+        (date.month() as u32, 2, '-'),
+        (date.day() as u32, 2, 'T'),
+        (time.hour() as u32, 2, ':'),
+        (time.minute() as u32, 2, ':'),
+        (time.second() as u32, 2, '.'),
+        (fraction as u32, fraction_digits, 'Z'),
+    ];
+
+    let mut text = String::with_capacity("2026-11-20T16:50:03.123456Z".len());
+    for (number, digits, separator) in parts {
+        let mut unit = 10u32.pow(digits - 1);
+        while unit > 0 {
+            text.push(char::from(b'0' + (number / unit % 10) as u8));
+            unit /= 10;
+        }
+        text.push(separator);
+    }
+    text
 }
 
 /// `2026-11-20T16:50:03Z`, for instants that are whole seconds, such as ticks.

@@ -4,11 +4,15 @@
 //! are skipped and reported.
 
 use std::collections::{BinaryHeap, VecDeque};
+use std::ops::Range;
 use std::sync::Arc;
 
 use crate::block::{Key, Meta, Table};
 use crate::part::{Part, Summary};
 use crate::ranges::Ranges;
+
+/// The rows that are copied from a cached block at once. A page of a list needs only a few of them.
+const COPIED_ROWS_MAX: usize = 32;
 
 /// A condition for blocks or rows.
 pub(crate) type Predicate<'a, T> = Box<dyn Fn(&T) -> bool + Send + 'a>;
@@ -79,6 +83,29 @@ struct Source<T: Table> {
     /// Indices of the blocks that are still to be read.
     blocks: VecDeque<usize>,
     rows: VecDeque<T::Row>,
+    /// The current block, if it is in the cache.
+    cached: Option<Arc<Vec<T::Row>>>,
+    /// The positions of its rows that follow `rows`.
+    uncopied: Range<usize>,
+}
+
+impl<T: Table> Source<T> {
+    /// Copies the next matching rows of the cached block, if `rows` is empty.
+    fn refill(&mut self, wanted: &ScanFilter<'_, T>) {
+        if !self.rows.is_empty() {
+            return;
+        }
+        let Some(block) = &self.cached else { return };
+
+        let rest = &mut self.uncopied;
+        let next = || if wanted.backward { rest.next_back() } else { rest.next() };
+        let matching =
+            std::iter::from_fn(next).map(|at| &block[at]).filter(|row| wanted.matches(row));
+        self.rows.extend(matching.take(COPIED_ROWS_MAX).cloned());
+        if self.rows.is_empty() {
+            self.cached = None;
+        }
+    }
 }
 
 /// A key in scan order: the greatest comes next.
@@ -104,7 +131,13 @@ impl<'a, T: Table> Scan<'a, T> {
         if wanted.backward {
             rows.reverse();
         }
-        let memory = Source { part: None, blocks: VecDeque::new(), rows: rows.into() };
+        let memory = Source {
+            part: None,
+            blocks: VecDeque::new(),
+            rows: rows.into(),
+            cached: None,
+            uncopied: 0..0,
+        };
         let mut scan =
             Scan { sources: vec![memory], heap: BinaryHeap::new(), latest: None, wanted };
         for part in parts {
@@ -117,7 +150,13 @@ impl<'a, T: Table> Scan<'a, T> {
             }
             if !blocks.is_empty() {
                 let part = Some(part.clone());
-                scan.sources.push(Source { part, blocks, rows: VecDeque::new() });
+                scan.sources.push(Source {
+                    part,
+                    blocks,
+                    rows: VecDeque::new(),
+                    cached: None,
+                    uncopied: 0..0,
+                });
             }
         }
         (0..scan.sources.len()).for_each(|at| scan.push(at));
@@ -125,7 +164,8 @@ impl<'a, T: Table> Scan<'a, T> {
     }
 
     fn push(&mut self, at: usize) {
-        let source = &self.sources[at];
+        let source = &mut self.sources[at];
+        source.refill(&self.wanted);
         let key = match (source.rows.front(), &source.part, source.blocks.front()) {
             (Some(row), _, _) => T::key(row),
             (None, Some(part), Some(block)) => {
@@ -158,21 +198,21 @@ impl<'a, T: Table> Scan<'a, T> {
             return Some(meta);
         };
 
-        let mut rows = match Arc::try_unwrap(rows) {
+        match Arc::try_unwrap(rows) {
             Ok(mut unshared) => {
                 unshared.retain(|row| self.wanted.matches(row));
-                unshared
+                if self.wanted.backward {
+                    unshared.reverse();
+                }
+                source.rows = unshared.into();
             }
             Err(cached) => {
-                let later = cached[cached.partition_point(|row| T::last(row).run < from)..].iter();
-                let within = later.take_while(|row| T::key(row).run <= to);
-                within.filter(|row| self.wanted.matches(row)).cloned().collect()
+                let first = cached.partition_point(|row| T::last(row).run < from);
+                let end = cached.partition_point(|row| T::key(row).run <= to);
+                source.cached = Some(cached);
+                source.uncopied = first..end;
             }
-        };
-        if self.wanted.backward {
-            rows.reverse();
         }
-        source.rows = rows.into();
         None
     }
 }

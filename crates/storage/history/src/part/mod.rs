@@ -9,6 +9,7 @@
 //! whose existence replaces the others. So there is no separate list of files that could be
 //! inconsistent. If the end of a file is damaged or missing, its blocks are found by searching.
 
+mod cache;
 mod read;
 mod summary;
 mod usage;
@@ -18,7 +19,6 @@ pub(crate) use summary::Summary;
 pub(crate) use usage::add_sizes;
 pub(crate) use write::Writer;
 
-use std::any::Any;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::path::PathBuf;
@@ -50,8 +50,7 @@ pub(crate) struct Part {
     damaged: AtomicBool,
     /// The approximate bytes of deleted runs.
     pub(crate) dead_bytes: AtomicU64,
-    /// The last block that was cached of each kind.
-    cached: Mutex<[Option<CachedBlock>; Kind::Index as usize]>,
+    cached: Mutex<cache::BlockCache>,
     /// The offset of the last block of heads of which only some runs were decoded.
     partly_decoded: AtomicU64,
     /// The summaries that are known. Files of 0.2.0 and earlier have none, so theirs are computed.
@@ -62,9 +61,6 @@ pub(crate) struct Part {
 
 /// Summaries by the offset of their block.
 type Summaries = BTreeMap<u64, Arc<Summary>>;
-
-/// Its offset and its rows.
-type CachedBlock = (u64, Arc<dyn Any + Send + Sync>);
 
 /// The numbers of the first and the last flush in a part.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -114,8 +114,8 @@ impl Part {
             return self.read_rows::<T>(meta).map(Arc::new);
         }
         let cached = || self.cached.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some((offset, rows)) = cached()[T::KIND as usize].clone()
-            && offset == meta.offset
+        let found = cached().get(T::KIND, meta.offset);
+        if let Some(rows) = found
             && let Ok(rows) = rows.downcast()
         {
             return Some(rows);
@@ -132,16 +132,13 @@ impl Part {
         }
 
         let rows = Arc::new(self.read_rows::<T>(meta)?);
-        cached()[T::KIND as usize] = Some((meta.offset, rows.clone()));
+        cached().insert(T::KIND, meta.offset, rows.clone());
         Some(rows)
     }
 
     /// Frees the blocks that were only cached for their neighbors.
     pub(crate) fn forget_neighbors(&self) {
-        let mut cached = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
-        for kind in [Kind::Attempts, Kind::Spans, Kind::Jobs, Kind::Names] {
-            cached[kind as usize] = None;
-        }
+        self.cached.lock().unwrap_or_else(PoisonError::into_inner).forget_neighbors();
     }
 
     /// The rows of a block, read from disk; `None` if it cannot be read or is damaged.

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use history::{History, Purge, RunFilter};
+use history::{History, Lookup, Purge, RunFilter};
 use model::{RunId, TaskState};
 
 use crate::support::*;
@@ -61,6 +61,21 @@ fn opening_reads_no_block_and_a_search_only_that_of_its_match() {
     assert_eq!(Vec::from_iter(history.bytes_by_owner().into_keys()), ["ann", "bob"]);
     assert_eq!(history.blocks_read(), 0);
     assert_searches_read_one_block(&history);
+}
+
+#[test]
+fn a_repeated_page_reads_no_block_even_if_it_spans_two() {
+    let dir = tempfile::tempdir().unwrap();
+    write(dir.path());
+    let history = open(dir.path());
+    // The first block ends with run 2,048.
+    let list_with_jobs = || {
+        let page = history.list(&RunFilter::default(), RunId(2_100), 100);
+        assert!(page.heads.iter().map(|head| head.run.0).eq((2_000..2_100).rev()));
+        assert!(page.heads.iter().all(|head| matches!(history.job(head.run), Lookup::Found(_))));
+        history.blocks_read()
+    };
+    assert_eq!([list_with_jobs(), list_with_jobs()], [4, 4]);
 }
 
 #[test]
