@@ -17,6 +17,11 @@ pub(crate) fn resident_mib(pids: &[u32]) -> Result<f64> {
     sum(pids, "status", |status| kib(status, "VmRSS:")).map(|kib| kib / 1024.0)
 }
 
+/// The same, but a page that several processes share is divided among them.
+pub(crate) fn proportional_mib(pids: &[u32]) -> Result<f64> {
+    sum(pids, "smaps_rollup", |rollup| kib(rollup, "Pss:")).map(|kib| kib / 1024.0)
+}
+
 /// The peak resident memory of a process in MiB.
 pub(crate) fn peak_mib(pid: u32) -> Result<f64> {
     sum(&[pid], "status", |status| kib(status, "VmHWM:")).map(|kib| kib / 1024.0)

@@ -1,6 +1,6 @@
 //! The cost of an idle node: memory and CPU time of daemon, supervisor and guard.
 //!
-//! The memory is the sum of the resident sizes, so shared pages such as the program code count more than once.
+//! Pages that they share, such as the program code, count once.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::proc;
 
 const SETTLE: Duration = Duration::from_secs(3);
 const WATCH: Duration = Duration::from_secs(20);
-const RESIDENT_MIB_MAX: f64 = 45.0;
+const RESIDENT_MIB_MAX: f64 = 35.0;
 const CORE_PERCENT_MAX: f64 = 0.5;
 
 /// Observes the idle node for a while.
@@ -21,7 +21,7 @@ pub(super) fn rows(when: &str, node: &Node) -> Result<Vec<Row>> {
     let before = proc::cpu_seconds(&node.pids())?;
     std::thread::sleep(WATCH);
     let percent = (proc::cpu_seconds(&node.pids())? - before) / WATCH.as_secs_f64() * 100.0;
-    let mib = proc::resident_mib(&node.pids())?;
+    let mib = proc::proportional_mib(&node.pids())?;
     Ok(vec![
         row(
             format!("idle, {when}: memory"),
