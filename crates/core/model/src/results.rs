@@ -96,8 +96,14 @@ pub fn select(result: &str, path: &str) -> Option<Value> {
 
 /// The fields of a JSON object in their order, with values as [`select`] gives them; `None` for any other text.
 pub fn fields(json: &str) -> Option<Vec<(String, String)>> {
-    let json = quote_non_numbers(json);
-    let mut all = Vec::from_iter(serde_json::from_str::<BTreeMap<String, &RawValue>>(&json).ok()?);
+    if !json.trim_start().starts_with('{') {
+        return None;
+    }
+    strict_fields(json).or_else(|| strict_fields(&quote_non_numbers(json)))
+}
+
+fn strict_fields(json: &str) -> Option<Vec<(String, String)>> {
+    let mut all = Vec::from_iter(serde_json::from_str::<BTreeMap<String, &RawValue>>(json).ok()?);
     all.sort_by_key(|(_, value)| value.get().as_ptr());
     Some(all.into_iter().map(|(name, value)| (name, unquoted(value))).collect())
 }

@@ -1,5 +1,6 @@
 //! Gives each field of items and results a column, and sorts by one: for `windlass results` and the dashboard.
 
+use std::borrow::Cow;
 use std::cmp::Ordering;
 
 use model::results::fields;
@@ -15,7 +16,7 @@ pub const STATE: &str = "state";
 pub const TOOK: &str = "took_ms";
 const RESULT: &str = "result";
 
-/// An element. Its fields stay text until they are needed, which takes much less memory.
+/// An element.
 #[derive(Debug, Default)]
 pub struct Row {
     /// Its id.
@@ -30,6 +31,31 @@ pub struct Row {
     pub item: Option<String>,
     /// The result of its last attempt.
     pub result: Option<String>,
+    /// The fields of its item and its result, once it is in a sheet.
+    fields: Fields,
+}
+
+/// The values of fields in a single text, which takes much less memory than a text for each.
+#[derive(Debug, Default)]
+struct Fields {
+    values: Box<str>,
+    /// The name of each value, and where the value ends.
+    ends: Box<[(Name, u32)]>,
+}
+
+/// The name of a field, by its position among those of items or of results.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Name {
+    Item(u16),
+    Result(u16),
+}
+
+impl Fields {
+    fn iter(&self) -> impl Iterator<Item = (Name, &str)> {
+        let starts = [0].into_iter().chain(self.ends.iter().map(|(_, end)| *end));
+        let value = |(&(name, end), start)| (name, &self.values[start as usize..end as usize]);
+        self.ends.iter().zip(starts).map(value)
+    }
 }
 
 impl From<ElementStatus> for Row {
@@ -44,12 +70,13 @@ impl From<ElementStatus> for Row {
             took_ms,
             item,
             result: last.and_then(|last| last.outcome?.results?.result),
+            fields: Fields::default(),
         }
     }
 }
 
 impl Row {
-    /// The memory that it takes.
+    /// The memory that it takes. In a sheet, its fields take about as much again.
     pub fn bytes(&self) -> usize {
         let texts = [&self.id, &self.state].into_iter().chain(&self.item).chain(&self.result);
         size_of::<Row>() + texts.map(String::len).sum::<usize>()
@@ -60,6 +87,18 @@ impl Row {
 fn cells(text: Option<&str>) -> Vec<(String, String)> {
     let whole = |text: &str| vec![(String::new(), text.to_owned())];
     text.map(|text| fields(text).unwrap_or_else(|| whole(text))).unwrap_or_default()
+}
+
+/// The position of a name in a list. A new name is added, unless the list has `names_max` of them.
+fn position_in(names: &mut Vec<String>, name: String, names_max: u16) -> Option<u16> {
+    let position = names.iter().position(|known| *known == name).unwrap_or(names.len());
+    if position >= usize::from(names_max) {
+        return None;
+    }
+    if position == names.len() {
+        names.push(name);
+    }
+    Some(position as u16)
 }
 
 /// Rows with these columns: the element, the fields of items, state, time, and the fields of results.
@@ -81,25 +120,32 @@ pub struct NoSuchColumn;
 
 impl Sheet {
     /// Items get up to `fields_max` columns, and results as many.
-    pub fn new(rows: Vec<Row>, fields_max: usize) -> Sheet {
-        let mut names = [Vec::new(), Vec::new()];
+    pub fn new(mut rows: Vec<Row>, fields_max: u16) -> Sheet {
+        let mut of_items = Vec::new();
+        let mut of_results = Vec::new();
         let mut has_more_fields = false;
-        for row in &rows {
-            for (names, text) in names.iter_mut().zip([&row.item, &row.result]) {
-                for (name, _) in cells(text.as_deref()) {
-                    if names.contains(&name) {
-                        continue;
-                    }
-                    if names.len() < fields_max {
-                        names.push(name);
-                    } else {
-                        has_more_fields = true;
-                    }
-                }
+        let mut values = String::new();
+        let mut ends = Vec::new();
+        for row in &mut rows {
+            let mut add = |name: Option<Name>, value: &str| {
+                let Some(name) = name else {
+                    has_more_fields = true;
+                    return;
+                };
+                values.push_str(value);
+                ends.push((name, values.len() as u32));
+            };
+            for (name, value) in cells(row.item.as_deref()) {
+                add(position_in(&mut of_items, name, fields_max).map(Name::Item), &value);
             }
-        }
+            for (name, value) in cells(row.result.as_deref()) {
+                add(position_in(&mut of_results, name, fields_max).map(Name::Result), &value);
+            }
 
-        let [of_items, of_results] = names;
+            row.fields = Fields { values: values.as_str().into(), ends: ends.as_slice().into() };
+            values.clear();
+            ends.clear();
+        }
         Sheet { rows, has_results: !of_results.is_empty(), of_items, of_results, has_more_fields }
     }
 
@@ -118,16 +164,22 @@ impl Sheet {
     }
 
     /// The values of a row, one for each column.
-    pub fn values(&self, row: &Row) -> Vec<Option<String>> {
-        let pick = |names: &[String], text: &Option<String>| {
-            let mut cells = cells(text.as_deref());
-            let take = |name| Some(cells.remove(cells.iter().position(|(own, _)| own == name)?).1);
-            Vec::from_iter(names.iter().map(take))
-        };
-        let own = [Some(row.state.clone()), row.took_ms.map(|ms| ms.to_string())];
-        let items = pick(&self.of_items, &row.item);
-        let results = pick(&self.of_results, &row.result);
-        [Some(row.id.clone())].into_iter().chain(items).chain(own).chain(results).collect()
+    pub fn values<'r>(&self, row: &'r Row) -> Vec<Option<Cow<'r, str>>> {
+        let state_at = 1 + self.of_items.len();
+        let results_at = state_at + 2;
+
+        let mut values = vec![None; results_at + self.of_results.len()];
+        values[0] = Some(row.id.as_str().into());
+        values[state_at] = Some(row.state.as_str().into());
+        values[state_at + 1] = row.took_ms.map(|ms| ms.to_string().into());
+        for (name, value) in row.fields.iter() {
+            let at = match name {
+                Name::Item(position) => 1 + usize::from(position),
+                Name::Result(position) => results_at + usize::from(position),
+            };
+            values[at] = Some(value.into());
+        }
+        values
     }
 
     /// Numbers come first, then text, then rows without a value, whichever way they are sorted.
@@ -141,14 +193,15 @@ impl Sheet {
 
         let at = found.ok_or(NoSuchColumn)?;
 
-        let rows = std::mem::take(&mut self.rows).into_iter().zip(0u32..);
-        let key = |(row, position): (Row, u32)| match at {
-            0 => (Key::Number(position.into(), 0), row),
-            _ => (Key::new(self.values(&row).swap_remove(at)), row),
+        // Sorting the rows themselves would move much more memory.
+        let key = |(row, position): (&Row, usize)| match at {
+            0 => (Key::Number(position as f64, 0), position),
+            _ => (Key::new(self.values(row).swap_remove(at).as_deref()), position),
         };
-        let mut rows = Vec::from_iter(rows.map(key));
-        rows.sort_by(|(left, _), (right, _)| left.compare(right, is_reversed));
-        self.rows = rows.into_iter().map(|(_, row)| row).collect();
+        let mut keys = Vec::from_iter(self.rows.iter().zip(0..).map(key));
+        keys.sort_by(|(left, _), (right, _)| left.compare(right, is_reversed));
+        let sorted = keys.into_iter().map(|(_, position)| std::mem::take(&mut self.rows[position]));
+        self.rows = sorted.collect();
         Ok(())
     }
 
@@ -158,13 +211,17 @@ impl Sheet {
             index: row.index,
             state: row.state.clone(),
             took_ms: row.took_ms,
-            values: self.only_fields(self.values(row)),
+            values: self
+                .only_fields(self.values(row))
+                .into_iter()
+                .map(|value| value.map(Cow::into_owned))
+                .collect(),
         };
         let rows = Vec::from_iter(self.rows.iter().map(table_row));
 
         let column = |(at, name): (usize, String)| {
             let is_text =
-                |row: &ResultTableRow| matches!(Key::new(row.values[at].clone()), Key::Text(_));
+                |row: &ResultTableRow| matches!(Key::new(row.values[at].as_deref()), Key::Text(_));
             let numeric = !rows.iter().any(is_text);
             ResultColumn { name, of_result: at >= self.of_items.len(), numeric }
         };
@@ -190,12 +247,12 @@ enum Key {
 }
 
 impl Key {
-    fn new(value: Option<String>) -> Key {
-        let Some(text) = value.filter(|text| text != "null") else { return Key::Missing };
+    fn new(value: Option<&str>) -> Key {
+        let Some(text) = value.filter(|text| *text != "null") else { return Key::Missing };
         match text.parse::<f64>() {
             Ok(number) if number.is_nan() => Key::Missing,
             Ok(number) => Key::Number(number, text.parse().unwrap_or(number as i128)),
-            Err(_) => Key::Text(text),
+            Err(_) => Key::Text(text.to_owned()),
         }
     }
 
@@ -229,6 +286,30 @@ mod tests {
             |row| Vec::from_iter(sheet.values(row).into_iter().map(Option::unwrap_or_default));
         assert_eq!(shown(&sheet.rows[0]).join("|"), "0|1|TX|||[1]|2|");
         assert_eq!(shown(&sheet.rows[1]).join("|"), "1|1|TX|||||plain");
+    }
+
+    #[test]
+    fn fields_are_parsed_once_for_sorting_and_showing() {
+        let mut sheet =
+            sheet(r#"{"lr":1}"#, &[r#"{"loss":NaN,"a":"\u00e4"}"#, r#"{"a":"b","loss":2}"#]);
+        for row in &mut sheet.rows {
+            row.item = None;
+            row.result = None;
+        }
+
+        sheet.sort("loss", false).unwrap();
+        let shown =
+            |row| Vec::from_iter(sheet.values(row).into_iter().map(Option::unwrap_or_default));
+        assert_eq!(shown(&sheet.rows[0]).join("|"), "1|1|||2|b");
+        assert_eq!(shown(&sheet.rows[1]).join("|"), "0|1|||NaN|ä");
+    }
+
+    #[test]
+    fn fields_beyond_the_limit_have_no_column() {
+        let row = |result: &str| Row { result: Some(result.to_owned()), ..Row::default() };
+        let sheet = Sheet::new(vec![row(r#"{"a":1,"b":2}"#), row(r#"{"c":3,"b":4}"#)], 2);
+        assert!(sheet.has_more_fields);
+        assert_eq!(sheet.table(true).rows[1].values, [None, Some("4".to_owned())]);
     }
 
     #[test]

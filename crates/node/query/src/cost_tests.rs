@@ -146,6 +146,25 @@ fn lists_searches_and_reruns_read_only_what_they_find() {
 }
 
 #[test]
+fn a_page_of_elements_reads_their_block_once() {
+    let mut world = World::new();
+    let mut task = TaskSpec::new(vec!["true".into()]);
+    task.array = Some(model::ArraySpec { first: 1, last: 20, step: 1, parallel_max: 0 });
+    world.submit(&JobSpec { tasks: vec![task], ..JobSpec::default() });
+    world.place(1, 0, 14);
+    for ordinal in 0..10 {
+        world.end(1, ordinal, 0);
+    }
+    world.history.flush().unwrap();
+
+    let view = world.view();
+    let resolved = crate::resolve(&view, &world.history, "1").unwrap();
+    let page = crate::elements(&view, &world.history, &resolved, &[], None, 100);
+    assert!(page.elements.iter().map(|status| status.element.index).eq(1..=20));
+    assert_eq!(world.history.blocks_read(), 1);
+}
+
+#[test]
 fn a_name_is_resolved_without_reading_the_runs_of_other_names() {
     assert_cost_is_constant(|view, history| {
         for (owner, expected) in [("ann", Some(RunId(2))), ("bob", None)] {

@@ -69,6 +69,26 @@ pub(crate) fn statuses(
     ordinals.iter().map(status).collect()
 }
 
+/// The same, without the elements of which neither the state nor history knows.
+pub(crate) fn known_statuses(
+    view: &View,
+    history: &History,
+    resolved: &Resolved,
+    position: TaskPosition,
+    ordinals: &RangeSet,
+) -> Vec<ElementStatus> {
+    let run = view.state.run(resolved.run);
+    let live = run.as_ref().map(|run| &run.tasks[position as usize]);
+    let ended = ended_of(live, ordinals, 0..=u32::MAX);
+
+    // An element without a record of its end has the state `queued`, even if the state no longer has it.
+    let all =
+        statuses(view, history, resolved, position, ordinals).into_iter().zip(ordinals.iter());
+    all.filter(|(status, ordinal)| status.state != TaskState::Queued || !ended.contains(*ordinal))
+        .map(|(status, _)| status)
+        .collect()
+}
+
 /// The list that a task of a run has written.
 pub fn written_list(view: &View, history: &History, run: RunId, task: &str) -> Option<ItemList> {
     let resolved = resolve(view, history, &format!("{run}/{task}")).ok()?;
@@ -85,10 +105,10 @@ pub(crate) fn queued_status(
     ordinal: u32,
 ) -> ElementStatus {
     let index = spec.indices().index(ordinal);
-    let mut id = format!("{run}/{}", spec.name);
-    if spec.array.is_some() {
-        id.push_str(&format!("[{index}]"));
-    }
+    let id = match spec.array {
+        Some(_) => format!("{run}/{}[{index}]", spec.name),
+        None => format!("{run}/{}", spec.name),
+    };
     ElementStatus {
         element: Element { run, task, index },
         id,
@@ -237,7 +257,12 @@ fn facts_of(
     for listed in history.elements(run, task, ordinals, StateSet::ANY) {
         match listed {
             ElementRecord::Attempt(attempt) => {
-                facts.entry(attempt.ordinal).or_default().attempts.push(attempt);
+                let attempts = &mut facts.entry(attempt.ordinal).or_default().attempts;
+                // Most elements have one attempt, and an empty vector would grow to four.
+                if attempts.is_empty() {
+                    attempts.reserve_exact(1);
+                }
+                attempts.push(attempt);
             }
             ElementRecord::Ended(range, end) => {
                 for ordinal in clipped(range).iter() {

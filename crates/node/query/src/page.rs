@@ -3,6 +3,7 @@
 use history::History;
 use model::{RangeSet, TaskState};
 
+use crate::element::known_statuses;
 use crate::resolve::Resolved;
 use crate::select::{StateFilter, selected};
 use crate::status::{ElementPage, ElementPosition};
@@ -70,11 +71,16 @@ fn scan(
         scan_budget -= batch.len();
         let Some(last_ordinal) = batch.last() else { continue };
 
-        let scanned = resolved.only(*task, batch);
-        // Request all scanned elements: queued ones come last, and would otherwise be cut off.
-        let most = (SCANNED_MAX as usize).max(limit);
-        let mut found = selected(view, history, &scanned, &filter, most).elements;
-        found.sort_by_key(|status| status.element);
+        let mut found = if states.is_empty() {
+            known_statuses(view, history, resolved, *task, &batch)
+        } else {
+            let scanned = resolved.only(*task, batch);
+            // Request all scanned elements: queued ones come last, and would otherwise be cut off.
+            let most = (SCANNED_MAX as usize).max(limit);
+            let mut found = selected(view, history, &scanned, &filter, most).elements;
+            found.sort_by_key(|status| status.element);
+            found
+        };
 
         let room = limit - page.elements.len();
         let is_cut = found.len() > room;

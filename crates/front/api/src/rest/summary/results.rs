@@ -19,7 +19,7 @@ const ROWS_MAX: usize = 10_000;
 const BYTES_MAX: usize = 32 << 20;
 const PAGE: usize = 1_000;
 /// The columns for the fields of items, and for those of results.
-const FIELDS_MAX: usize = 16;
+const FIELDS_MAX: u16 = 16;
 
 /// Some elements, and their order.
 #[derive(Debug, Default, Deserialize, IntoParams)]

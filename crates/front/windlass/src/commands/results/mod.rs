@@ -23,8 +23,8 @@ is a JSON object, each field has a column. See `windlass help sweeps`.";
 /// The most that a node returns at once.
 const PAGE: u32 = 10_000;
 /// The most columns for the fields of items, and for those of results.
-const FIELDS_MAX: usize = 500;
-/// The most memory that the rows may take.
+const FIELDS_MAX: u16 = 500;
+/// The most memory that the rows may take before their fields are read.
 const BYTES_MAX: usize = 1 << 30;
 
 #[derive(clap::Args, Debug)]

@@ -1,5 +1,6 @@
 //! Prints results as a table, as CSV or as JSON, a few rows at a time.
 
+use std::borrow::Cow;
 use std::io::IsTerminal;
 
 use json::ResultRow;
@@ -19,7 +20,7 @@ const WIDTH_MAX: usize = 60;
 pub(super) fn table(sheet: &Sheet) -> Result<(), Failure> {
     let columns = sheet.columns();
     let heading = columns.iter().map(|name| if name == TOOK { "took" } else { name });
-    let heading = Vec::from_iter(heading.map(|name| truncate(name, WIDTH_MAX)));
+    let heading = Vec::from_iter(heading.map(|name| fitted(name.into())));
 
     let mut widths = Vec::from_iter(heading.iter().map(|name| width(name)));
     for row in &sheet.rows {
@@ -29,7 +30,7 @@ pub(super) fn table(sheet: &Sheet) -> Result<(), Failure> {
     }
 
     let is_colored = color::on_stdout();
-    let line = |cells: &[String]| table_line(cells, &columns, &widths, is_colored);
+    let line = |cells: &[Cow<'_, str>]| table_line(cells, &columns, &widths, is_colored);
     out::data(line(&heading))?;
     for rows in sheet.rows.chunks(BATCH) {
         let lines = rows.iter().map(|row| line(&table_cells(sheet, &columns, row)));
@@ -38,18 +39,29 @@ pub(super) fn table(sheet: &Sheet) -> Result<(), Failure> {
     Ok(())
 }
 
-fn table_cells(sheet: &Sheet, columns: &[String], row: &Row) -> Vec<String> {
+fn table_cells<'r>(sheet: &Sheet, columns: &[String], row: &'r Row) -> Vec<Cow<'r, str>> {
     let values = sheet.values(row).into_iter().zip(columns);
     let cells = values.map(|(value, name)| match row.took_ms {
-        Some(ms) if name == TOOK => model::text::duration_ms(ms),
-        _ => truncate(value.as_deref().unwrap_or("-"), WIDTH_MAX),
+        Some(ms) if name == TOOK => model::text::duration_ms(ms).into(),
+        _ => fitted(value.unwrap_or("-".into())),
     });
     cells.collect()
 }
 
+/// A value as a table shows it. Most are short and plain, and need no copy.
+fn fitted(value: Cow<'_, str>) -> Cow<'_, str> {
+    let is_plain = value.bytes().all(|byte| matches!(byte, b' '..=b'~'));
+    if is_plain && value.len() <= WIDTH_MAX { value } else { truncate(&value, WIDTH_MAX).into() }
+}
+
 /// Pads each cell but the last to the width of its column.
-fn table_line(cells: &[String], columns: &[String], widths: &[usize], is_colored: bool) -> String {
-    let mut line = String::new();
+fn table_line(
+    cells: &[Cow<'_, str>],
+    columns: &[String],
+    widths: &[usize],
+    is_colored: bool,
+) -> String {
+    let mut line = String::with_capacity(widths.iter().map(|room| room + 2).sum());
     let mut gap = 0;
     for ((cell, room), name) in cells.iter().zip(widths).zip(columns) {
         line.extend(std::iter::repeat_n(' ', gap));
@@ -65,11 +77,11 @@ fn table_line(cells: &[String], columns: &[String], widths: &[usize], is_colored
 
 pub(super) fn csv(sheet: &Sheet) -> Result<(), Failure> {
     let is_shown = std::io::stdout().is_terminal();
-    let cell = |value: Option<String>| {
+    let cell = |value: Option<Cow<'_, str>>| {
         let value = value.unwrap_or_default();
-        inert(&if is_shown { printable(&value) } else { value })
+        if is_shown { inert(&printable(&value)) } else { inert(&value) }
     };
-    let write = |records: &mut dyn Iterator<Item = Vec<Option<String>>>| {
+    let write = |records: &mut dyn Iterator<Item = Vec<Option<Cow<'_, str>>>>| {
         let mut text = Vec::new();
         let mut writer = csv::Writer::from_writer(&mut text);
         for record in records {
@@ -79,7 +91,9 @@ pub(super) fn csv(sheet: &Sheet) -> Result<(), Failure> {
         drop(writer);
         out::data(text)
     };
-    write(&mut std::iter::once(sheet.columns().into_iter().map(Some).collect()))?;
+    write(&mut std::iter::once(
+        sheet.columns().into_iter().map(|name| Some(name.into())).collect(),
+    ))?;
     sheet
         .rows
         .chunks(BATCH)
