@@ -73,6 +73,7 @@ pub use own::locate;
 pub use page::{contains_position, elements};
 pub use resolve::{Resolved, ended_run, rerun_of, resolve};
 pub use runs::{code_without_attempt, detail, end, progress, state_counts};
+pub use schedule_status::StatusCache;
 pub use status::{
     AttemptStatus, ElementPage, ElementPosition, ElementStatus, Progress, RunDetail, RunPage,
 };

@@ -10,11 +10,18 @@ use timetable::{Timetable, Zones};
 
 use crate::jobs::{FoundJob, expiring_token, tick_status};
 use crate::tick_summary;
-use crate::ticks::{Ticks, stale_origin};
+use crate::ticks::{Obstructions, Ticks, stale_origin};
 use crate::view::View;
 
 /// The maximum number of failed ticks, and of waiting ones, that are named.
 const NAMES_MAX: usize = 10;
+
+/// What the statuses of several schedules have in common. Use one for all that are read from the same view.
+#[derive(Debug, Default)]
+pub struct StatusCache {
+    zones: Zones,
+    obstructions: Obstructions,
+}
 
 impl FoundJob {
     /// The status of a schedule of the current version.
@@ -23,12 +30,12 @@ impl FoundJob {
         view: &View,
         history: &History,
         position: usize,
-        zones: &mut Zones,
+        cache: &mut StatusCache,
     ) -> api::ScheduleStatus {
         let mut spec = self.definition.schedules[position].clone();
         spec.hide_urls();
         let schedule = &self.job.schedules[position];
-        let timetable = self.timetable(position, zones).ok();
+        let timetable = self.timetable(position, &mut cache.zones).ok();
         let has_next_tick = schedule.paused.is_none() && schedule.next_ms.is_some();
         let expiring = if has_next_tick { expiring_token(view, &self.job) } else { None };
 
@@ -55,7 +62,13 @@ impl FoundJob {
             missed: if spec.wait_for.is_empty() { 0 } else { count(TickResult::Missed) },
             failed,
             failed_ticks: latest.iter().map(|tick| tick_summary::summary(&id, tick)).collect(),
-            waiting_ticks: tick_summary::waiting(view, self, [position], NAMES_MAX),
+            waiting_ticks: tick_summary::waiting_with(
+                view,
+                self,
+                [position],
+                NAMES_MAX,
+                &mut cache.obstructions,
+            ),
             backfill_failed,
             backfill_failures,
             expiring_token: expiring.map(|token| token.name.clone()).unwrap_or_default(),

@@ -18,6 +18,8 @@ pub(crate) struct World {
     pub(crate) history: History,
     _dir: tempfile::TempDir,
     index: u64,
+    /// The time of the next batches.
+    pub(crate) time_ms: u64,
 }
 
 fn spec(count: u32) -> JobSpec {
@@ -30,7 +32,7 @@ impl World {
     pub(crate) fn new() -> World {
         let dir = tempfile::tempdir().unwrap();
         let history = History::open(dir.path(), Settings::default()).unwrap();
-        let mut world = World { state: State::new(), history, _dir: dir, index: 0 };
+        let mut world = World { state: State::new(), history, _dir: dir, index: 0, time_ms: 0 };
         world.apply(Kind::CreateCluster(record::CreateCluster {
             cluster_id: vec![7; 16],
             incarnation: 1,
@@ -46,7 +48,12 @@ impl World {
 
     pub(crate) fn apply(&mut self, kind: Kind) {
         let incarnation = u32::from(self.state.cluster().is_some());
-        let header = Some(Header { level: level::HIGHEST, incarnation, ..Default::default() });
+        let header = Some(Header {
+            level: level::HIGHEST,
+            incarnation,
+            time_ms: self.time_ms,
+            ..Default::default()
+        });
         let batch = Batch { header, commands: vec![Command { kind: Some(kind) }] };
         let applied = self.state.apply(self.state.applied() + 1, (0, 0), &batch);
         assert!(
@@ -148,7 +155,7 @@ impl World {
             rest.children.extend(piece.children);
         }
         history.add([(state.applied(), snapshot::facts(&state, ended, rest))]);
-        World { state, history, _dir: dir, index: 0 }
+        World { state, history, _dir: dir, index: 0, time_ms: 0 }
     }
 
     pub(crate) fn view(&self) -> View {

@@ -3,6 +3,7 @@
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
+use std::sync::Arc;
 
 use history::{History, RunFilter};
 use model::definition::Overlap;
@@ -12,11 +13,12 @@ use proto::api::{AwaitedTick, TickStatus, TickSummary};
 use state_machine::Schedule;
 
 use crate::jobs::FoundJob;
-use crate::ticks::{AWAITED_MAX, Awaited, Tick, Ticks, Wait, stale_origin, waits};
+use crate::ticks::{
+    AWAITED_MAX, Awaited, Obstruction, Obstructions, Tick, Ticks, WAITS_MAX, Wait, stale_origin,
+    waits,
+};
 use crate::view::View;
 
-/// The oldest queued ticks of a schedule that are explained.
-const WAITS_MAX: usize = 1_000;
 /// Ticks that lie far apart are looked up in at most this many pages of this size.
 const PAGES_MAX: usize = 20;
 const PAGE: usize = 1_000;
@@ -193,8 +195,18 @@ pub fn waiting(
     positions: impl IntoIterator<Item = usize>,
     limit: usize,
 ) -> Vec<TickSummary> {
+    waiting_with(view, found, positions, limit, &mut Obstructions::default())
+}
+
+/// The same, with what is known from other schedules of the same view.
+pub(crate) fn waiting_with(
+    view: &View,
+    found: &FoundJob,
+    positions: impl IntoIterator<Item = usize>,
+    limit: usize,
+    obstructions: &mut Obstructions,
+) -> Vec<TickSummary> {
     let mut all = Vec::new();
-    let mut upstream = UpstreamWaits { view, found, by_schedule: BTreeMap::new() };
     for position in positions {
         let job = &found.definition.job;
         let lacks_quota = view.state.ticks_wait_for_quota(job, &found.job.schedules[position]);
@@ -207,20 +219,56 @@ pub fn waiting(
 
         let label = found.label(position);
         for wait in waits(view, found, position, WAITS_MAX) {
-            if !wait.awaited.is_empty() {
-                all.push(upstream.explain(&label, &wait));
+            let reason = if !wait.awaited.is_empty() {
+                Reason::Ticks(obstructions.of(view, found, &label, &wait))
             } else if lacks_quota {
-                let why = format!("it waits until the quota of `{}` allows another run", job.owner);
-                all.push(TickSummary { why, ..explain(&label, &wait) });
+                Reason::Other(format!(
+                    "it waits until the quota of `{}` allows another run",
+                    job.owner
+                ))
             } else if let Some(why) = turn(spec, schedule, wait.trigger) {
-                all.push(TickSummary { why, ..explain(&label, &wait) });
-            }
+                Reason::Other(why)
+            } else {
+                continue;
+            };
+            all.push((position, wait, reason));
         }
     }
 
-    all.sort_by_key(|tick| (tick.repairs.is_empty(), tick.tick_ms));
+    all.sort_by_key(|(_, wait, reason)| (!reason.has_repair(), wait.tick.at_ms));
     all.truncate(limit);
-    all
+    all.into_iter().map(|(at, wait, reason)| reason.explain(&found.label(at), &wait)).collect()
+}
+
+/// Why a queued tick does not start.
+enum Reason {
+    /// It waits for other ticks. One of those, or of the ticks that they wait for, may need a repair.
+    Ticks(Option<Arc<Obstruction>>),
+    /// It waits for quota or for its turn, as this sentence says.
+    Other(String),
+}
+
+impl Reason {
+    /// Whether its explanation has a command. A schedule that was removed has none.
+    fn has_repair(&self) -> bool {
+        let Reason::Ticks(Some(obstruction)) = self else { return false };
+        obstruction.wait.awaited.iter().any(|one| one.needs_repair() && one.tick.is_some())
+    }
+
+    /// Explains a wait. If it is for a tick that waits too, it adds the tick upstream that needs a repair.
+    fn explain(self, schedule: &str, wait: &Wait) -> TickSummary {
+        let own = explain(schedule, wait);
+        match self {
+            Reason::Ticks(Some(upstream)) if upstream.schedule != schedule => {
+                let TickSummary { why, repairs, .. } = explain(&upstream.schedule, &upstream.wait);
+                let rest = why.trim_start_matches("it");
+                let why = format!("{}; `{}`{rest}", own.why, upstream.schedule);
+                TickSummary { why, repairs, ..own }
+            }
+            Reason::Ticks(_) => own,
+            Reason::Other(why) => TickSummary { why, ..own },
+        }
+    }
 }
 
 /// Why a tick waits if a backfill and the other ticks take turns.
@@ -231,55 +279,6 @@ fn turn(spec: &ScheduleSpec, schedule: &Schedule, trigger: Trigger) -> Option<St
         _ => (schedule.backfill_run()?, "a backfill"),
     };
     Some(format!("it waits for run {run} of {which}, since `overlap` is `{}`", spec.overlap))
-}
-
-/// The queued ticks of the schedules that others wait for, each looked up once.
-struct UpstreamWaits<'a> {
-    view: &'a View,
-    /// The job that is explained.
-    found: &'a FoundJob,
-    by_schedule: BTreeMap<String, Vec<Wait>>,
-}
-
-impl UpstreamWaits<'_> {
-    /// Explains a wait. If it is for a tick that waits too, it adds the tick upstream that needs a repair.
-    fn explain(&mut self, schedule: &str, wait: &Wait) -> TickSummary {
-        let own = explain(schedule, wait);
-        let mut cause = (schedule.to_owned(), wait.clone());
-        // Jobs form no cycle.
-        while !cause.1.awaited.iter().any(needs_repair) {
-            let Some(next) = self.awaited_wait(&cause.0, &cause.1) else { return own };
-            cause = next;
-        }
-        if cause.0 == schedule {
-            return own;
-        }
-
-        let TickSummary { why, repairs, .. } = explain(&cause.0, &cause.1);
-        let why = format!("{}; `{}`{}", own.why, cause.0, why.trim_start_matches("it"));
-        TickSummary { why, repairs, ..own }
-    }
-
-    /// The first awaited tick of another schedule that waits too, with the label of that schedule.
-    fn awaited_wait(&mut self, schedule: &str, wait: &Wait) -> Option<(String, Wait)> {
-        let waits_too =
-            |one: &&Awaited| one.state == TickState::Waiting && one.schedule != schedule;
-        let awaited = wait.awaited.iter().find(waits_too)?;
-        let queued = self.by_schedule.entry(awaited.schedule.clone()).or_insert_with(|| {
-            // What other jobs wait for may be hidden from the caller.
-            let is_alike = |other: &FoundJob| {
-                other.job.owner == self.found.job.owner
-                    && other.id.namespace() == self.found.id.namespace()
-            };
-            let found = FoundJob::find(self.view, &awaited.job, None).ok().filter(is_alike);
-            found
-                .map(|found| waits(self.view, &found, awaited.position, WAITS_MAX))
-                .unwrap_or_default()
-        });
-        let at_ms = awaited.tick?.at_ms;
-        let wait = queued.iter().find(|wait| wait.tick.at_ms == at_ms)?;
-        Some((awaited.schedule.clone(), wait.clone()))
-    }
 }
 
 /// One command that repairs what all queued ticks of a schedule lack of one awaited schedule.
@@ -315,7 +314,8 @@ fn explain(schedule: &str, wait: &Wait) -> TickSummary {
     let until = may_lack_more(wait).then_some(wait.tick);
 
     // The tick of a backfill does not expire while all that it awaits is in progress.
-    let can_expire = wait.trigger != Trigger::Backfill || wait.awaited.iter().any(needs_repair);
+    let can_expire =
+        wait.trigger != Trigger::Backfill || wait.awaited.iter().any(Awaited::needs_repair);
     let awaited = |one: &Awaited| AwaitedTick {
         schedule: one.schedule.clone(),
         tick_ms: one.tick.map_or(0, |tick| tick.at_ms),
@@ -340,18 +340,13 @@ fn explain(schedule: &str, wait: &Wait) -> TickSummary {
 
 /// Only the oldest awaited ticks are listed. If more may need a repair, commands have to reach up to the waiting tick.
 fn may_lack_more(wait: &Wait) -> bool {
-    wait.awaited.len() == AWAITED_MAX && wait.awaited.iter().all(needs_repair)
-}
-
-/// Whether an awaited tick will not succeed unless somebody acts.
-fn needs_repair(awaited: &Awaited) -> bool {
-    matches!(awaited.state, TickState::Missing | TickState::Failed | TickState::Stale)
+    wait.awaited.len() == AWAITED_MAX && wait.awaited.iter().all(Awaited::needs_repair)
 }
 
 /// Names one of the awaited ticks, if possible one that needs a repair. Its time has an offset if that
 /// differs from the offset of the waiting tick.
 fn sentence(awaited: &[Awaited], own_offset_s: i32) -> String {
-    let Some(named) = awaited.iter().min_by_key(|one| !needs_repair(one)) else {
+    let Some(named) = awaited.iter().min_by_key(|one| !one.needs_repair()) else {
         return String::new();
     };
     let schedule = &named.schedule;
@@ -378,7 +373,7 @@ fn sentence(awaited: &[Awaited], own_offset_s: i32) -> String {
 /// at `until`, or else with the last of them.
 fn repairs(waiter: &str, awaited: &[Awaited], until: Option<Moment>) -> Vec<String> {
     let mut by_schedule = BTreeMap::<&str, Vec<Moment>>::new();
-    for one in awaited.iter().filter(|one| needs_repair(one) && one.tick.is_some()) {
+    for one in awaited.iter().filter(|one| one.needs_repair() && one.tick.is_some()) {
         by_schedule.entry(&one.schedule).or_default().extend(one.tick);
     }
 
@@ -393,7 +388,7 @@ fn repairs(waiter: &str, awaited: &[Awaited], until: Option<Moment>) -> Vec<Stri
     };
 
     // A backfill would run in spite of a pause, which may have a reason.
-    let paused = awaited.iter().filter(|one| one.is_paused && needs_repair(one));
+    let paused = awaited.iter().filter(|one| one.is_paused && one.needs_repair());
     let paused = BTreeSet::from_iter(paused.map(|one| &one.schedule));
     let resumes = paused.into_iter().map(|schedule| format!("windlass schedule resume {schedule}"));
     resumes.chain(by_schedule.into_iter().filter_map(command)).collect()

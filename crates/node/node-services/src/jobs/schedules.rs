@@ -11,7 +11,7 @@ use proto::record::{self, DueTick, command::Kind};
 use query::jobs::{FoundJob, tick_status};
 use query::ledger::{ledger_page, mark_if_premature};
 use query::ticks::{Marks, Ticks};
-use query::{HistoryReader, tick_summary};
+use query::{HistoryReader, StatusCache, tick_summary};
 use state_machine::Answer;
 use system::blocking::in_place;
 use system::{now_ms, now_s};
@@ -47,10 +47,10 @@ impl Schedules<'_> {
                 .filter(|(_, job)| !job.schedules.is_empty())
                 .peekable();
             let mut page = api::ListSchedulesResponse::default();
-            let mut zones = Zones::default();
+            let mut cache = StatusCache::default();
             while let Some((id, job)) = rest.next_if(|_| page.schedules.len() < limit) {
                 let found = FoundJob::current(id, job);
-                let status = |position| found.schedule_status(&view, history, position, &mut zones);
+                let status = |position| found.schedule_status(&view, history, position, &mut cache);
                 page.schedules.extend((0..job.schedules.len()).map(status));
                 page.next_after =
                     if rest.peek().is_some() { id.to_string() } else { String::new() };
@@ -69,9 +69,9 @@ impl Schedules<'_> {
         let view = self.state.view().await?;
         let found = FoundJob::find(&view, id, None)?;
         let positions = found.positions(name)?;
-        let mut zones = Zones::default();
+        let mut cache = StatusCache::default();
         let status = |history: &History| {
-            positions.map(|at| found.schedule_status(&view, history, at, &mut zones)).collect()
+            positions.map(|at| found.schedule_status(&view, history, at, &mut cache)).collect()
         };
         Ok(self.history.read(status).await)
     }

@@ -12,6 +12,7 @@ use super::attention::{Approval, FailingJob, approvals, failing_jobs};
 use crate::Outline;
 use crate::jobs::{FoundJob, expiring_token, sight_of_job, tick_status};
 use crate::ledger::is_premature;
+use crate::schedule_status::StatusCache;
 use crate::view::View;
 
 /// An hour in milliseconds.
@@ -57,13 +58,14 @@ pub struct Day {
 pub fn day(view: &View, history: &History, now_ms: u64) -> Day {
     let since_ms = (now_ms / HOUR_MS).saturating_sub(HOURS as u64 - 1) * HOUR_MS;
     let hours = vec![BTreeMap::new(); HOURS];
+    let cache = &mut StatusCache::default();
     let mut day = Day {
         since_ms,
         hours,
-        late: late(view, history),
-        expiring: expiring(view, history),
-        backfills: failed_backfills(view, history),
-        unfinished: unfinished(view, history, now_ms),
+        late: late(view, history, cache),
+        expiring: expiring(view, history, cache),
+        backfills: failed_backfills(view, history, cache),
+        unfinished: unfinished(view, history, now_ms, cache),
         approvals: approvals(view),
         ..Day::default()
     };
@@ -179,20 +181,22 @@ fn has_paused_itself(view: &View, id: &ScheduleId) -> bool {
     schedule.and_then(|schedule| schedule.paused.as_ref()).is_some_and(|pause| pause.is_automatic())
 }
 
-fn expiring(view: &View, history: &History) -> Vec<api::ScheduleStatus> {
+fn expiring(view: &View, history: &History, cache: &mut StatusCache) -> Vec<api::ScheduleStatus> {
     let jobs = view.state.jobs().iter();
     let jobs =
         jobs.filter(|(_, job)| job.has_ticks_to_come() && expiring_token(view, job).is_some());
-    let schedules = jobs.flat_map(|(id, job)| {
-        let found = FoundJob::current(id, job);
-        let mut zones = Zones::default();
-        (0..job.schedules.len()).map(move |at| found.schedule_status(view, history, at, &mut zones))
-    });
+    let schedules =
+        jobs.flat_map(|(id, job)| (0..job.schedules.len()).map(move |at| (id, job, at)));
+    let schedules = schedules
+        .map(|(id, job, at)| FoundJob::current(id, job).schedule_status(view, history, at, cache));
     schedules.filter(|status| status.token_expires_ms > 0).take(LISTED_MAX).collect()
 }
 
-fn failed_backfills(view: &View, history: &History) -> Vec<api::ScheduleStatus> {
-    let mut zones = Zones::default();
+fn failed_backfills(
+    view: &View,
+    history: &History,
+    cache: &mut StatusCache,
+) -> Vec<api::ScheduleStatus> {
     let all = view
         .state
         .jobs()
@@ -201,15 +205,19 @@ fn failed_backfills(view: &View, history: &History) -> Vec<api::ScheduleStatus> 
     all.filter(|(_, job, at)| {
         job.schedules[*at].unrepaired().any(|one| one.of.trigger == Trigger::Backfill)
     })
-    .map(|(id, job, at)| FoundJob::current(id, job).schedule_status(view, history, at, &mut zones))
+    .map(|(id, job, at)| FoundJob::current(id, job).schedule_status(view, history, at, cache))
     .take(LISTED_MAX)
     .collect()
 }
 
-fn unfinished(view: &View, history: &History, now_ms: u64) -> Vec<api::ScheduleStatus> {
+fn unfinished(
+    view: &View,
+    history: &History,
+    now_ms: u64,
+    cache: &mut StatusCache,
+) -> Vec<api::ScheduleStatus> {
     let since_ms = now_ms.saturating_sub(FAILED_TICK_MS);
     let mut unfinished = Vec::new();
-    let mut zones = Zones::default();
     for (id, job) in view.state.jobs().iter() {
         for (position, schedule) in job.schedules.iter().enumerate() {
             let has_failed = schedule.latest_failure_ms().is_some_and(|ms| ms >= since_ms);
@@ -219,8 +227,7 @@ fn unfinished(view: &View, history: &History, now_ms: u64) -> Vec<api::ScheduleS
                 continue;
             }
 
-            let status =
-                FoundJob::current(id, job).schedule_status(view, history, position, &mut zones);
+            let status = FoundJob::current(id, job).schedule_status(view, history, position, cache);
             let is_blocked = status.waiting_ticks.iter().any(|tick| !tick.repairs.is_empty());
             if has_failed || is_blocked || (has_gaps && status.stale + status.missed > 0) {
                 unfinished.push(status);
@@ -242,14 +249,13 @@ fn has_gaps(schedule: &Schedule, since_ms: u64) -> bool {
     })
 }
 
-fn late(view: &View, history: &History) -> Vec<api::ScheduleStatus> {
+fn late(view: &View, history: &History, cache: &mut StatusCache) -> Vec<api::ScheduleStatus> {
     let mut late = Vec::new();
-    let mut zones = Zones::default();
     for (id, job) in view.state.jobs().after(None) {
         for (position, _) in job.schedules.iter().enumerate().filter(|(_, one)| is_overdue(one)) {
             let found = FoundJob::current(id, job);
             if late.len() < LISTED_MAX && found.definition.schedules[position].deadline.is_some() {
-                late.push(found.schedule_status(view, history, position, &mut zones));
+                late.push(found.schedule_status(view, history, position, cache));
             }
         }
     }

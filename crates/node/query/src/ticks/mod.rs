@@ -8,6 +8,7 @@ mod days;
 mod downstream;
 mod marks;
 mod moved;
+mod obstructions;
 mod past;
 mod repeats;
 mod restate;
@@ -30,9 +31,10 @@ pub use days::Days;
 pub use downstream::Downstream;
 pub use marks::Marks;
 pub use moved::{passed_ticks, postponed_ticks};
+pub(crate) use obstructions::{Obstruction, Obstructions};
 pub use repeats::{check_rerun, is_built_on, is_for_another_day, stale_origin};
 pub use restate::{Restated, restated_ticks};
-pub(crate) use waits::AWAITED_MAX;
+pub(crate) use waits::{AWAITED_MAX, WAITS_MAX};
 pub use waits::{Awaited, Wait, waits};
 
 /// A tick with its state.

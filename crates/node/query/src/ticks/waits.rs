@@ -12,6 +12,14 @@ use crate::view::View;
 
 /// The maximum number of awaited ticks that are named for a tick.
 pub(crate) const AWAITED_MAX: usize = 10;
+/// The oldest queued ticks of a schedule that are explained.
+pub(crate) const WAITS_MAX: usize = 1_000;
+
+#[cfg(test)]
+thread_local! {
+    /// The number of waits that this thread has worked out.
+    pub(super) static EXPLAINED: std::cell::Cell<u64> = const { std::cell::Cell::new(0) };
+}
 
 /// A tick that has no run yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,6 +55,13 @@ pub struct Awaited {
     pub position: usize,
     /// Its schedule is paused, and `schedule resume` would end that.
     pub is_paused: bool,
+}
+
+impl Awaited {
+    /// Whether it will not succeed unless somebody acts.
+    pub(crate) fn needs_repair(&self) -> bool {
+        matches!(self.state, TickState::Missing | TickState::Failed | TickState::Stale)
+    }
 }
 
 /// What is needed to name the ticks of an awaited schedule.
@@ -98,6 +113,9 @@ fn waits_of(
     gate: &Gate,
     ticks: Vec<PendingTick>,
 ) -> Vec<Wait> {
+    #[cfg(test)]
+    EXPLAINED.set(EXPLAINED.get() + ticks.len() as u64);
+
     let spec = &found.definition.schedules[position];
     let mut schedules = BTreeMap::new();
     let mut waits = Vec::new();
