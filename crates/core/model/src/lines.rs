@@ -28,12 +28,12 @@ const RAW: Bounds = Bounds { line_bytes: 16 << 20, all_bytes: 64 << 20, lines: 6
 /// For a node, which buffers lines for many callers at once.
 const FOR_SERVER: Bounds = Bounds { line_bytes: 256 << 10, all_bytes: 1 << 20, lines: 4 << 10 };
 
-/// A complete line, or a piece of a long one.
+/// Complete lines, or a piece of a long one.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Line {
     /// The stream that it belongs to.
     pub of: StreamKey,
-    /// The text with its prefix and the line end.
+    /// The text, each line with its prefix and its end.
     pub text: Vec<u8>,
     /// The line continues: the rest follows as another line.
     pub is_piece: bool,
@@ -93,7 +93,17 @@ impl LineAssembler {
     /// Adds data of a stream and returns the lines that are complete now.
     pub fn add(&mut self, of: StreamKey, prefix: &str, data: &[u8]) -> Vec<Line> {
         let mut done = Vec::new();
+        let mut is_open = self.open.contains_key(&of);
+        // Most lines begin and end within the data. They stay together, for a single write.
+        let mut whole = Vec::new();
         for line in data.split_inclusive(|byte| *byte == b'\n') {
+            if !is_open && self.is_whole(of, line) {
+                whole.extend_from_slice(prefix.as_bytes());
+                whole.extend_from_slice(line);
+                continue;
+            }
+            done.extend(take_lines(of, &mut whole));
+
             let (text, ends) = match line.strip_suffix(b"\n") {
                 Some(text) => (text, true),
                 None => (line, false),
@@ -102,7 +112,10 @@ impl LineAssembler {
             if ends {
                 done.extend(self.finish_line(of));
             }
+            is_open = !ends;
         }
+        done.extend(take_lines(of, &mut whole));
+
         while self.buffered_bytes > self.bounds.all_bytes || self.open.len() > self.bounds.lines {
             let Some(oldest) = self.ages.values().next().copied() else { break };
             done.extend(self.take_piece(oldest));
@@ -119,11 +132,21 @@ impl LineAssembler {
         all.into_iter().filter_map(|of| self.finish_line(of)).collect()
     }
 
+    /// Whether a line has its end, and needs to be neither split nor cleaned.
+    fn is_whole(&self, of: StreamKey, line: &[u8]) -> bool {
+        let may_overwrite = self.is_on_terminal(of) && line.contains(&b'\r');
+        line.ends_with(b"\n") && line.len() <= self.bounds.line_bytes && !may_overwrite
+    }
+
+    fn is_on_terminal(&self, of: StreamKey) -> bool {
+        self.terminals[usize::from(of.3 != STDOUT)]
+    }
+
     fn extend(&mut self, of: StreamKey, prefix: &str, mut text: &[u8], done: &mut Vec<Line>) {
         loop {
             let room = self.bounds.line_bytes.saturating_sub(self.open(of, prefix).text.len());
             let fits = if text.len() <= room { text.len() } else { boundary(text, room) };
-            let on_terminal = self.terminals[usize::from(of.3 != STDOUT)];
+            let on_terminal = self.is_on_terminal(of);
             let open = self.open(of, prefix);
             let before = open.text.len();
             open.text.extend_from_slice(&text[..fits]);
@@ -184,6 +207,14 @@ impl LineAssembler {
     }
 }
 
+/// Takes the complete lines in `text`, if there are any.
+fn take_lines(of: StreamKey, text: &mut Vec<u8>) -> Option<Line> {
+    if text.is_empty() {
+        return None;
+    }
+    Some(Line { of, text: std::mem::take(text), is_piece: false })
+}
+
 /// The position at or just before `most` where the text can be split without breaking a character.
 fn boundary(text: &[u8], most: usize) -> usize {
     let begins = |at: &usize| text[*at] & 0b1100_0000 != 0b1000_0000;
@@ -231,6 +262,14 @@ mod tests {
         check(&[b"abc\xc3\xa4\xc3\xa4\n"], &["[1] abc\n", "[1] \u{e4}\u{e4}\n"]);
         let mut lines = within(100, 4, 9);
         assert_eq!(shown(&mut lines, &[b"abcde", b"\n"]), ["[1] abcde\n"]);
+    }
+
+    #[test]
+    fn whole_lines_stay_together_and_in_order() {
+        let shown = shown(&mut within(4, 100, 9), &[b"a\nb\nc", b"d\ne\n\nfghij\nk\nl"]);
+        let together = ["[1] a\n[1] b\n", "[1] cd\n", "[1] e\n[1] \n"];
+        assert_eq!(shown[..3], together);
+        assert_eq!(shown[3..], ["[1] fghi\n", "[1] j\n", "[1] k\n", "[1] l\n"]);
     }
 
     #[test]

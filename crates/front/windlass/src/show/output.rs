@@ -419,6 +419,26 @@ mod tests {
         check(OutputFormat::Text, vec![mark], "", "[3] [windlass: 5 bytes were dropped]\n");
     }
 
+    /// Keeps each write apart.
+    struct Writes(Vec<Vec<u8>>);
+
+    impl Write for Writes {
+        fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+            self.0.push(bytes.to_vec());
+            Ok(bytes.len())
+        }
+        fn flush(&mut self) -> io::Result<()> {
+            Ok(())
+        }
+    }
+
+    #[test]
+    fn the_lines_of_a_chunk_are_written_together_and_at_once() {
+        let mut output = Output::with(OutputFormat::Text, Writes(vec![]), Vec::new(), [false; 2]);
+        output.show(chunk(1, 0, "line\n".repeat(1_000).as_bytes()).0).unwrap();
+        assert_eq!(output.stdout.inner.0, ["[1] line\n".repeat(1_000).as_bytes()]);
+    }
+
     struct Closed;
 
     impl Write for Closed {
