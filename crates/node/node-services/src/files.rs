@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use files::{Error, Hash, Sink, Source, StoredTree, Tree};
+use files::{Entry, Error, Hash, Sink, Source, StoredTree, Tree};
 use model::job::Fault;
 use model::job::limits::FAULTS_MAX;
 use model::{Artifacts, Missing, Refused, TaskFiles};
@@ -78,6 +78,11 @@ impl FileService {
         self.with(move |files| Ok(files.load(id)?.tree)).await
     }
 
+    /// The entry of a tree with this path.
+    pub async fn entry(&self, id: Hash, path: Vec<u8>) -> Result<Option<Entry>, Refused> {
+        self.with(move |files| Ok(files.load_shared(id)?.tree.get(&path).cloned())).await
+    }
+
     /// The entries of a tree, if all of its files can still be read.
     pub async fn whole_tree(&self, id: Hash) -> Result<Tree, Refused> {
         self.with(move |files| {
@@ -98,9 +103,13 @@ impl FileService {
         self.with(move |files| {
             let hashes = to_hashes(&hashes)?;
             for tree in std::iter::once(of.tree).chain(of.attributes) {
-                let all = files.load(tree)?.all_chunks();
-                let all: HashSet<Hash> = all.into_iter().map(|(hash, _)| hash).collect();
-                if hashes.iter().all(|hash| all.contains(hash)) {
+                let stored = files.load_shared(tree)?;
+                let mut foreign: HashSet<&Hash> = hashes.iter().collect();
+                foreign.retain(|hash| !stored.own_chunks.contains_key(*hash));
+                for (hash, _) in stored.tree.chunks() {
+                    foreign.remove(&hash);
+                }
+                if foreign.is_empty() {
                     return files.get(&hashes);
                 }
             }
@@ -134,7 +143,7 @@ impl FileService {
         .await
     }
 
-    /// Reads a chunk that [`FileService::tree`] has named.
+    /// Reads a chunk that [`FileService::entry`] has named.
     pub async fn chunk(&self, hash: Hash) -> Result<Bytes, Refused> {
         self.with(move |files| files::ChunkReader::one(&**files, &hash)).await
     }

@@ -104,6 +104,10 @@ impl Tree {
         self.entries.get(path).map(|(entry, _)| entry)
     }
 
+    pub(crate) fn entry_count(&self) -> usize {
+        self.entries.len()
+    }
+
     /// The number of its files and links, and the size of the files.
     pub fn size(&self) -> (u64, u64) {
         (self.entries().filter(|(_, entry)| **entry != Entry::Dir).count() as u64, self.bytes)

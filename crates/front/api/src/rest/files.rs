@@ -238,7 +238,7 @@ pub(super) async fn download(
     let artifacts = rest.service.artifacts_of(&caller, &id.select(select.as_deref())).await?;
     let files = rest.service.handle.files();
     let Some(Entry::File { bytes, chunks, .. }) =
-        files.tree(artifacts.tree).await?.get(path.as_bytes()).cloned()
+        files.entry(artifacts.tree, path.clone().into_bytes()).await?
     else {
         return Err(Refused::not_found(
             Missing::File,

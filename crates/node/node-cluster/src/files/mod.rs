@@ -22,7 +22,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError, mpsc};
 use std::time::Duration;
 
 use bytes::Bytes;
-use files::{Error, Hash, Scan, Sink, Source, Store, StoreLimits, StoredTree};
+use files::{Error, Hash, RecentTrees, Scan, Sink, Source, Store, StoreLimits, StoredTree};
 pub use lists::ItemLists;
 use model::{NodeId, RunId};
 use query::View;
@@ -52,6 +52,8 @@ pub struct Files {
     /// The elements of an array all want the same tree at once; the first fetches it.
     fetching: Mutex<()>,
     together: Together,
+    /// Emptied by each round of the upkeep.
+    recent: RecentTrees,
     /// Tells a control node the owners of runs, once it has a state.
     pub views: OnceLock<watch::Receiver<Arc<View>>>,
 }
@@ -118,6 +120,7 @@ impl Files {
             runtime,
             fetching: Mutex::default(),
             together: Together::default(),
+            recent: RecentTrees::default(),
             views: OnceLock::new(),
         }))
     }
@@ -146,6 +149,11 @@ impl Files {
     /// Reads a tree, without the content of its files.
     pub fn load(&self, id: Hash) -> Result<StoredTree, Error> {
         StoredTree::load(id, |hash| files::ChunkReader::one(self, hash))
+    }
+
+    /// The same for a tree that is needed again and again, for one part after the other.
+    pub fn load_shared(&self, id: Hash) -> Result<Arc<StoredTree>, Error> {
+        self.recent.get(id, &self.store, || self.load(id))
     }
 
     /// Fails unless these chunks can be read, here or from another node.

@@ -35,6 +35,7 @@ impl Files {
     pub async fn upkeep(self: Arc<Self>, needs: Option<Needs>, age_clock: Arc<AgeClock>) {
         let mut next_ended = Instant::now();
         loop {
+            self.recent.clear();
             let files = self.clone();
             let age_clock = age_clock.clone();
             let pruned = match &needs {
