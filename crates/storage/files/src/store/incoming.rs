@@ -6,7 +6,7 @@ use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed, Ordering::Release};
 use std::time::SystemTime;
 
 use sha2::{Digest, Sha256};
@@ -156,6 +156,7 @@ impl Store {
         }
 
         fs::rename(&temporary.path, self.path_of(&hash))?;
+        self.named.fetch_add(1, Release);
         self.accounts.add(owner, on_disk(temporary.bytes));
         if let Some(former) = &former {
             self.accounts.subtract(former, on_disk(temporary.bytes));

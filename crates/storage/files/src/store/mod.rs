@@ -16,8 +16,8 @@ use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex};
+use std::sync::atomic::{AtomicU64, Ordering::Acquire, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -61,6 +61,10 @@ pub struct Store {
     written: AtomicU64,
     /// Also locked while a file is named, touched, removed or given another owner.
     arrivals: Mutex<Arrivals>,
+    /// How many files have got their names. It is counted while `arrivals` is locked.
+    named: AtomicU64,
+    /// What `named` was before the last sync; `None` before the first. Locked during a sync.
+    synced: Mutex<Option<u64>>,
     removal: Removal,
     references: Mutex<References>,
 }
@@ -98,6 +102,8 @@ impl Store {
             accounts: Arc::new(accounts),
             written: 0.into(),
             arrivals: Mutex::default(),
+            named: 0.into(),
+            synced: Mutex::default(),
             removal: Removal::default(),
             references: Mutex::default(),
         })
@@ -141,12 +147,30 @@ impl Store {
         File::open(self.path_of(hash))
     }
 
-    /// Makes the names of its files durable.
+    /// Makes the names of its files durable. That costs nothing if they are.
     pub fn sync(&self) -> Result<(), Error> {
         if !self.limits.is_durable {
             return Ok(());
         }
-        system::durable::sync_directory(&self.path).map_err(|error| self.failed("write in", error))
+        self.sync_with(system::durable::sync_directory)
+            .map_err(|error| self.failed("write in", error))
+    }
+
+    fn sync_with(&self, sync_directory: impl FnOnce(&Path) -> io::Result<()>) -> io::Result<()> {
+        // The lock waits for a file that has its name, but is not counted yet.
+        let needed = {
+            let _naming = self.arrivals();
+            self.named.load(Relaxed)
+        };
+        let mut synced = self.synced.lock().unwrap_or_else(PoisonError::into_inner);
+        if synced.is_some_and(|synced| synced >= needed) {
+            return Ok(());
+        }
+
+        let named = self.named.load(Acquire);
+        sync_directory(&self.path)?;
+        *synced = Some(named);
+        Ok(())
     }
 
     pub(crate) fn path_of(&self, hash: &Hash) -> PathBuf {
@@ -189,4 +213,33 @@ impl Source for Store {
 /// A file takes whole blocks.
 fn on_disk(bytes: u64) -> u64 {
     bytes.next_multiple_of(4096)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_directory_is_synced_once_after_new_names() {
+        let dir = tempfile::TempDir::new().unwrap();
+        let keep = Duration::from_secs(60);
+        let limits = StoreLimits { bytes_max: 1 << 30, reserve_bytes: 0, keep, is_durable: true };
+        let store = Store::open(dir.path(), limits).unwrap();
+        let has_synced = || {
+            let mut has_synced = false;
+            let sync = |_: &Path| {
+                has_synced = true;
+                Ok(())
+            };
+            store.sync_with(sync).unwrap();
+            has_synced
+        };
+        assert!(has_synced(), "the previous process may not have synced");
+        assert!(!has_synced());
+
+        store.put(vec![Bytes::from_static(b"new")]).unwrap();
+        assert!(store.sync_with(|_| Err(io::ErrorKind::StorageFull.into())).is_err());
+        assert!(has_synced());
+        assert!(!has_synced());
+    }
 }
