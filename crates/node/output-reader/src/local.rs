@@ -171,6 +171,8 @@ impl LocalReader {
             return Ok(());
         }
         loop {
+            // Room comes first, or a stalled reader would have another piece waiting here.
+            let Ok(room) = self.sender.reserve().await else { return Ok(()) };
             let Some(merge) = self.merge.take() else { return Ok(()) };
             let store = self.local.store.clone();
             let streams = self.request.streams;
@@ -182,10 +184,7 @@ impl LocalReader {
             self.sieve = batch.sieve;
             if !batch.chunks.is_empty() {
                 self.caught_up_reported = false;
-                let piece = Piece { chunks: batch.chunks, caught_up: false };
-                if self.sender.send(Ok(piece)).await.is_err() {
-                    return Ok(());
-                }
+                room.send(Ok(Piece { chunks: batch.chunks, caught_up: false }));
             }
             if let Some(why) = batch.failed {
                 return Err(ReadError::failed(why));

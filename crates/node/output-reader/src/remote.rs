@@ -12,6 +12,7 @@ use model::{NodeId, RunId};
 use proto::session::{Output, ReadOutput, StopReading, ToWorker, read_output, to_worker};
 use tokio::sync::{mpsc, watch};
 
+use crate::budget::{BufferPermit, OWN_BYTES, ReaderBudget};
 use crate::chunk::{CHUNK_COST, Piece};
 use crate::reader::{FlowControl, OutputReader, ReadError};
 use crate::request::ReadRequest;
@@ -170,7 +171,7 @@ impl RemoteOutput {
             node,
             session: session.number,
             number,
-            ungranted: 0,
+            window: Window::new(ReaderBudget::new()),
         };
         drop(inner);
         Some(OutputReader::with_flow_control(inbox, Box::new(flow_control)))
@@ -279,17 +280,45 @@ struct CreditGranter {
     node: NodeId,
     session: u64,
     number: u64,
-    /// Consumed, but not granted again yet.
-    ungranted: usize,
+    window: Window,
+}
+
+/// What a node may send ahead of a reader. That is buffered here, so a whole window needs room in the readers' budget.
+struct Window {
+    budget: ReaderBudget,
+    permit: Option<BufferPermit>,
+    /// Granted, but not consumed yet. The last piece may exceed the credit, which makes this negative.
+    outstanding: i64,
+}
+
+impl Window {
+    fn new(budget: ReaderBudget) -> Window {
+        Window { budget, permit: None, outstanding: WINDOW as i64 }
+    }
+
+    /// Returns the credit to grant, if it is time for that.
+    fn consumed(&mut self, cost: usize) -> Option<u64> {
+        self.outstanding -= cost as i64;
+        if self.outstanding > WINDOW as i64 / 2 {
+            return None;
+        }
+
+        if self.permit.is_none() {
+            self.permit = self.budget.take_shared(WINDOW);
+        }
+        let size = if self.permit.is_some() { WINDOW } else { OWN_BYTES } as i64;
+        if self.outstanding > size / 2 {
+            return None;
+        }
+        let credit = size - self.outstanding;
+        self.outstanding = size;
+        Some(credit as u64)
+    }
 }
 
 impl FlowControl for CreditGranter {
     fn consumed(&mut self, cost: usize) {
-        self.ungranted += cost;
-        if self.ungranted < WINDOW / 2 {
-            return;
-        }
-        let credit = std::mem::take(&mut self.ungranted) as u64;
+        let Some(credit) = self.window.consumed(cost) else { return };
         let kind = Some(read_output::Kind::Credit(credit));
         let message = to_worker::Kind::ReadOutput(ReadOutput { number: self.number, kind });
         let message = ToWorker { kind: Some(message) };
@@ -309,5 +338,32 @@ impl Drop for CreditGranter {
                 let _ = messages.send(stop(self.number)); // Fails if the session has ended.
             }
         });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::sync::Semaphore;
+
+    use super::*;
+
+    #[test]
+    fn a_whole_window_is_granted_only_while_the_budget_has_room() {
+        static ONE_WINDOW: Semaphore = Semaphore::const_new(WINDOW >> 10);
+        const PIECE: usize = 64 << 10;
+        // What the node may still send after the reader has consumed 100 pieces.
+        let credit_of = |window: &mut Window| {
+            (0..100).fold(WINDOW as i64, |credit, _| {
+                assert!(credit > 0, "the node never waits for a reader that reads");
+                credit - PIECE as i64 + window.consumed(PIECE).unwrap_or(0) as i64
+            })
+        };
+        let new = || Window::new(ReaderBudget::within(&ONE_WINDOW));
+
+        let mut first = new();
+        assert_eq!(credit_of(&mut first), WINDOW as i64);
+        assert_eq!(credit_of(&mut new()), OWN_BYTES as i64);
+        drop(first);
+        assert_eq!(credit_of(&mut new()), WINDOW as i64);
     }
 }

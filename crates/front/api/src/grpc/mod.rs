@@ -69,5 +69,5 @@ async fn answer(grpc: Grpc, service: &str, methods: Methods, request: Request) -
         request_bytes_max: request_bytes_max(service),
         response_bytes_max: RESPONSE_BYTES_MAX,
     };
-    method(call).await.map(Body::new)
+    crate::reply::unsent::attach(method(call).await.map(Body::new))
 }

@@ -27,7 +27,7 @@ pub(super) struct Grpc {
 }
 
 /// The responses to a call. Without a stream there is one.
-pub(super) type Responses = BoxStream<'static, Result<Box<dyn Encodable>, Status>>;
+pub(super) type Responses = Response<BoxStream<'static, Result<Box<dyn Encodable>, Status>>>;
 /// Answers a request.
 type Handler<T> = fn(Grpc, Request<T>) -> BoxFuture<'static, Result<Responses, Status>>;
 /// The HTTP response to a call.
@@ -47,7 +47,7 @@ impl Call {
         let mut server = self.server(Undecoded);
         let Call { grpc, request, .. } = self;
         Box::pin(async move {
-            let service = tower::service_fn(|request| respond(handler(grpc.clone(), request)));
+            let service = tower::service_fn(|request| handler(grpc.clone(), request));
             server.server_streaming(service, request).await
         })
     }
@@ -60,7 +60,7 @@ impl Call {
         let mut server = self.server(proto::Decoder::<T>::default());
         let Call { grpc, request, .. } = self;
         Box::pin(async move {
-            let service = tower::service_fn(|request| respond(handler(grpc.clone(), request)));
+            let service = tower::service_fn(|request| handler(grpc.clone(), request));
             server.streaming(service, request).await
         })
     }
@@ -73,12 +73,6 @@ impl Call {
             .max_decoding_message_size(self.request_bytes_max)
             .max_encoding_message_size(self.response_bytes_max)
     }
-}
-
-async fn respond(
-    responses: BoxFuture<'static, Result<Responses, Status>>,
-) -> Result<Response<Responses>, Status> {
-    responses.await.map(Response::new)
 }
 
 pub(super) fn decode<T: Message + Name + Default>(
@@ -100,12 +94,13 @@ pub(super) fn refused(refusal: Refused) -> Status {
 
 pub(super) fn one<T: Message + 'static>(response: T) -> Responses {
     let response: Box<dyn Encodable> = Box::new(response);
-    stream::once(ready(Ok(response))).boxed()
+    Response::new(stream::once(ready(Ok(response))).boxed())
 }
 
+/// Keeps the extensions, in which a stream leaves the guards of its messages.
 pub(super) fn many<T: Message + 'static>(responses: Response<ResponseStream<T>>) -> Responses {
     let boxed = |response: T| -> Box<dyn Encodable> { Box::new(response) };
-    responses.into_inner().map(move |response| response.map(boxed)).boxed()
+    responses.map(|stream| stream.map(move |response| response.map(boxed)).boxed())
 }
 
 /// Any message.
@@ -162,5 +157,18 @@ impl tonic::codec::Decoder for Undecoded {
 
     fn decode(&mut self, message: &mut DecodeBuf<'_>) -> Result<Option<Bytes>, Status> {
         Ok(Some(message.copy_to_bytes(message.remaining())))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::reply::streams::stream_response;
+    use crate::reply::unsent::Unsent;
+
+    #[tokio::test]
+    async fn the_guards_of_a_stream_reach_the_response() {
+        let responses = many::<()>(stream_response(|_| ready(Ok(()))));
+        assert!(responses.extensions().get::<Unsent>().is_some());
     }
 }

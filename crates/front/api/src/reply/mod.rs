@@ -5,3 +5,4 @@ pub(crate) mod problem;
 pub(crate) mod refusal;
 pub(crate) mod response;
 pub(crate) mod streams;
+pub(crate) mod unsent;

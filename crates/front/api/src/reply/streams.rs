@@ -9,16 +9,18 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_stream::{Stream, StreamExt};
 use tonic::{Response, Status};
 
+use super::unsent::{Guard, Unsent};
+
 /// Messages queued for a slow client; beyond that the producer has to wait.
 const QUEUED_MAX: usize = 64;
 
 /// A streaming response.
 pub(crate) type ResponseStream<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
-/// A queued message, with a guard that is dropped when the client takes the message.
+/// A queued message, with a guard that is dropped when the message has been sent.
 struct QueuedMessage<T> {
     message: Result<T, Status>,
-    _guard: Option<Box<dyn Any + Send>>,
+    guard: Option<Guard>,
 }
 
 /// Sends the messages of a streaming response. An error means that the client has disconnected.
@@ -36,7 +38,7 @@ impl<T> ResponseSender<T> {
         self.put(message, None).await
     }
 
-    /// Sends a message and keeps `guard` until the client takes it.
+    /// Sends a message and keeps `guard` until it has been written to the connection.
     pub(crate) async fn send_holding(
         &self,
         message: T,
@@ -45,8 +47,8 @@ impl<T> ResponseSender<T> {
         self.put(message, Some(Box::new(guard))).await
     }
 
-    async fn put(&self, message: T, guard: Option<Box<dyn Any + Send>>) -> Result<(), Status> {
-        let queued = QueuedMessage { message: Ok(message), _guard: guard };
+    async fn put(&self, message: T, guard: Option<Guard>) -> Result<(), Status> {
+        let queued = QueuedMessage { message: Ok(message), guard };
         self.0.send(queued).await.map_err(|_| Status::cancelled("the client has disconnected"))
     }
 }
@@ -65,13 +67,23 @@ where
         tokio::select! {
             done = work => if let Err(status) = done {
                 // If the client has disconnected, nobody receives it.
-                let _ = sender.send(QueuedMessage { message: Err(status), _guard: None }).await;
+                let _ = sender.send(QueuedMessage { message: Err(status), guard: None }).await;
             },
             () = sender.closed() => {}
         }
     });
-    let messages = ReceiverStream::new(receiver).map(|queued| queued.message);
-    Response::new(Box::pin(messages))
+
+    let unsent = Unsent::default();
+    let encoding = unsent.clone();
+    let messages = ReceiverStream::new(receiver).map(move |queued| {
+        if let Some(guard) = queued.guard {
+            encoding.add(guard);
+        }
+        queued.message
+    });
+    let mut response: Response<ResponseStream<T>> = Response::new(Box::pin(messages));
+    response.extensions_mut().insert(unsent);
+    response
 }
 
 #[cfg(test)]
@@ -86,6 +98,27 @@ mod tests {
         });
         let all: Vec<_> = messages.into_inner().map(|m| m.map_err(|s| s.code())).collect().await;
         assert_eq!(all, [Ok(1), Err(tonic::Code::NotFound)]);
+    }
+
+    #[tokio::test]
+    async fn a_guard_lives_as_long_as_the_bytes_of_its_message() {
+        use http_body_util::BodyExt;
+
+        let guard = std::sync::Arc::new(());
+        let is_alive = std::sync::Arc::downgrade(&guard);
+        let messages =
+            stream_response(|caller| async move { caller.send_holding("x", guard).await });
+        let (_, messages, extensions) = messages.into_parts();
+        let mut response = axum::response::Response::new(axum::body::Body::from_stream(messages));
+        *response.extensions_mut() = extensions;
+
+        let mut body = crate::reply::unsent::attach(response).into_body();
+        let frame = body.frame().await.unwrap().unwrap();
+        assert!(body.frame().await.is_none());
+        drop(body);
+        assert_eq!(is_alive.strong_count(), 1);
+        drop(frame);
+        assert_eq!(is_alive.strong_count(), 0);
     }
 
     #[tokio::test]

@@ -28,6 +28,7 @@ use super::state::Rest;
 use crate::auth::caller::Caller;
 use crate::calls::transfer::output::{Offsets, is_since};
 use crate::reply::problem::Problem;
+use crate::reply::unsent::Unsent;
 
 /// The output to return.
 #[derive(Debug, Default, Deserialize, IntoParams)]
@@ -105,14 +106,17 @@ pub(super) async fn read(
     let request = LogsRequest { follow: params.follow, streams: params.stream.into(), grep };
     let id = rest.service.locate_output(&caller, &id.select(params.select.as_deref())).await?;
     let logs = rest.service.handle.runs().logs(&id, request).await?;
-    let output = OutputStream { logs, since_ms, offsets: Offsets::default(), seen };
+    let unsent = Unsent::default();
+    let output =
+        OutputStream { logs, since_ms, offsets: Offsets::default(), seen, unsent: unsent.clone() };
 
     let kind = [(CONTENT_TYPE, form)];
-    Ok(match form {
+    let response = match form {
         EVENTS => sse::response(events(output)),
         NDJSON => (kind, Body::from_stream(lines(output))).into_response(),
         _ => (kind, Body::from_stream(bytes(output))).into_response(),
-    })
+    };
+    Ok(unsent.attach_to(response))
 }
 
 /// A stream of output, which counts towards the limit for streams.
@@ -121,17 +125,21 @@ struct OutputStream {
     since_ms: u64,
     offsets: Offsets,
     seen: Positions,
+    unsent: Unsent,
 }
 
 impl OutputStream {
     async fn next(&mut self) -> Option<Result<OutputChunk, Refused>> {
+        // The previous chunk may have been a note, or the beginning of a line.
+        self.unsent.clear();
         loop {
-            let chunk = match self.logs.next().await? {
-                Ok(chunk) => self.offsets.message(&self.logs, chunk),
+            let (chunk, permit) = match self.logs.next_with_permit().await? {
+                Ok(next) => next,
                 Err(refused) => return Some(Err(refused)),
             };
-            let new = self.seen.take(chunk);
+            let new = self.seen.take(self.offsets.message(&self.logs, chunk));
             if let Some(chunk) = new.filter(|chunk| is_since(chunk, self.since_ms)) {
+                self.unsent.add(Box::new(permit));
                 return Some(Ok(chunk));
             }
         }
@@ -173,7 +181,7 @@ fn bytes(output: OutputStream) -> impl Stream<Item = std::io::Result<Vec<u8>>> {
 }
 
 fn joined(lines: Vec<Line>) -> Vec<u8> {
-    lines.into_iter().flat_map(|line| line.text).collect()
+    Vec::from_iter(lines.into_iter().map(|line| line.text)).concat()
 }
 
 fn lines(output: OutputStream) -> impl Stream<Item = std::io::Result<Vec<u8>>> {

@@ -429,11 +429,12 @@ impl Reader {
             None => Some(chunk),
         };
         let Some(chunk) = chunk else { return Ok(()) };
-        let permit = tokio::select! {
-            permit = self.budget.take(chunk.data.len()) => permit,
-            () = self.sender.closed() => return Err(ReaderGone),
-        };
-        self.sender.send(Ok((chunk, permit))).await.map_err(|_| ReaderGone)
+        let permit = self.budget.take(chunk.data.len());
+        self.sender.send(Ok((chunk, permit))).await.map_err(|_| ReaderGone)?;
+        tokio::select! {
+            () = self.budget.wait_for_room() => Ok(()),
+            () = self.sender.closed() => Err(ReaderGone),
+        }
     }
 
     fn view(&self) -> Arc<View> {

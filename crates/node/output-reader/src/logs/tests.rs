@@ -352,7 +352,7 @@ async fn stalled_readers_share_a_budget_and_delay_no_others() {
     // Each chunk has 64 KiB.
     let waiting = || stopped.iter().map(|logs| logs.chunks.len()).sum::<usize>();
     let deadline = std::time::Instant::now() + PATIENCE;
-    while waiting() < 200 {
+    while stopped.iter().any(|logs| logs.chunks.is_empty()) {
         assert!(std::time::Instant::now() < deadline, "{} wait", waiting());
         tokio::task::yield_now().await;
     }
