@@ -70,8 +70,8 @@ pub use node_cluster::peers::{
 pub use node_cluster::session::tickets::ExecStreams;
 pub use node_cluster::store::StoreStatus;
 pub use nodes::NodeDetail;
-pub use output_reader::logs::{Logs, LogsRequest};
-pub use output_reader::{Chunk, Pattern, Streams};
+pub use output_reader::logs::{Logs, LogsRequest, Start};
+pub use output_reader::{Chunk, Pattern, Skipped, Streams};
 pub use peer::token::LIFE as JOIN_TOKEN_LIFE;
 pub use query::{self, View, events};
 pub use snapshots::SnapshotStream;

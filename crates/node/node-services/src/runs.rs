@@ -10,7 +10,7 @@ use node_base::disk::Disk;
 use node_base::stopping::StopReason;
 use node_cluster::read::StateReader;
 use output_reader::OutputSources;
-use output_reader::logs::{self, Logs, LogsRequest, ReaderContext};
+use output_reader::logs::{self, Logs, LogsRequest, ReaderContext, Start};
 use proto::api::{RunEnd, RunOwner};
 use query::{
     ElementPage, ElementPosition, HistoryReader, NodeConditions, Progress, RunDetail, RunFilter,
@@ -255,20 +255,34 @@ impl Runs<'_> {
         Ok(logs::start(context, resolved, request))
     }
 
-    /// The last bytes of that output. All of it has to be read to find them.
+    /// The last bytes of that output.
     pub async fn end_of_output(
         &self,
         id: &str,
         streams: crate::Streams,
         bytes_max: usize,
     ) -> Result<Vec<u8>, Refused> {
-        let mut logs = self.logs(id, LogsRequest { follow: false, streams, grep: None }).await?;
-        let mut end = Vec::new();
-        while let Some(chunk) = logs.next().await {
-            end.extend(chunk?.data);
-            end.drain(..end.len().saturating_sub(bytes_max));
+        let mut start = Start::NearEnd(2 * bytes_max as u64);
+        loop {
+            let request = LogsRequest { streams, start: start.clone(), ..LogsRequest::default() };
+            let mut logs = self.logs(id, request).await?;
+            let mut end = Vec::new();
+            let mut is_all = true;
+            while let Some(chunk) = logs.next().await {
+                let chunk = chunk?;
+                if chunk.skipped.is_some() {
+                    is_all = false;
+                    end.clear();
+                }
+                end.extend(chunk.data);
+                end.drain(..end.len().saturating_sub(bytes_max));
+            }
+
+            if is_all || end.len() == bytes_max {
+                return Ok(end);
+            }
+            start = start.earlier();
         }
-        Ok(end)
     }
 
     /// The elements that `id` selects after the position `after`, sorted by task and index. A

@@ -1,7 +1,7 @@
 //! Chunks of output, as they are stored, sent and shown.
 
 use model::Attempt;
-use segments::ReadPosition;
+use segments::{ReadPosition, Skipped};
 
 /// Maximum size of a tail, the last part of an attempt's output.
 pub(crate) const TAIL_BYTES: usize = 64 << 10;
@@ -43,6 +43,8 @@ pub struct Chunk {
     pub data: Vec<u8>,
     /// What a mark stands for. It is not sent between nodes: the reading node finds it out.
     pub gap: Gap,
+    /// What precedes it, if the reader has begun here because it wanted only the end. It may then have no data.
+    pub skipped: Option<Skipped>,
 }
 
 /// What is known about the output that a mark stands for.
@@ -57,7 +59,7 @@ pub struct Gap {
 impl Chunk {
     /// A chunk that is not known to stand for a gap.
     pub fn new(attempt: Attempt, stream: u8, time_us: u64, data: Vec<u8>) -> Chunk {
-        Chunk { attempt, stream, time_us, data, gap: Gap::default() }
+        Chunk { attempt, stream, time_us, data, gap: Gap::default(), skipped: None }
     }
 
     /// A mark added by Windlass.

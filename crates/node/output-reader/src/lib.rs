@@ -59,6 +59,7 @@ pub use processors::ProcessorLogs;
 pub(crate) use reader::{OutputReader, ReadError};
 pub use remote::{RemoteOutput, Takeover};
 use request::{EndedAttempt, LISTED_MAX, OutputIndex, ReadRequest};
+pub use segments::Skipped;
 pub use serve::OutputServer;
 pub use sources::OutputSources;
 pub use tails::{HandedOver, TailReplicator, Tails, send_tails};

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use model::Attempt;
 use proto::supervisor::Extent;
-use segments::{Merge, Store};
+use segments::{Merge, ReadPosition, Skipped, Store};
 use tokio::sync::mpsc;
 
 use crate::chunk::{Chunk, Piece, PositionedChunk, Streams};
@@ -62,10 +62,13 @@ impl LocalOutput {
             (!request.live.is_empty()).then(|| self.live.follow(request.run)).unzip();
         let reader = LocalReader {
             local: self.clone(),
-            sieve: Pattern::parse(&request.grep).ok().flatten().map(Sieve::new),
+            progress: Some(Progress {
+                merge: Merge::default(),
+                sieve: Pattern::parse(&request.grep).ok().flatten().map(Sieve::new),
+                skipped: BTreeMap::new(),
+            }),
             request,
             follower,
-            merge: Some(Merge::default()),
             sender: sender.clone(),
             caught_up_reported: false,
         };
@@ -84,20 +87,26 @@ struct LocalReader {
     request: ReadRequest,
     follower: Option<Arc<Follower>>,
     /// `None` while it is in use on a blocking thread.
-    merge: Option<Merge>,
-    sieve: Option<Sieve>,
+    progress: Option<Progress>,
     sender: mpsc::Sender<Result<Piece, ReadError>>,
     /// The reader has been told that it is caught up.
     caught_up_reported: bool,
 }
 
+/// How far a reader has got.
+struct Progress {
+    merge: Merge,
+    sieve: Option<Sieve>,
+    /// What was left out of the attempts whose first chunk has not been read yet.
+    skipped: BTreeMap<Attempt, Skipped>,
+}
+
 impl LocalReader {
     /// `live` is what the active attempts had written when the follower began.
     async fn run(mut self, live: BTreeMap<Attempt, Vec<Extent>>) -> Result<(), ReadError> {
-        let mut locations = self.locate_ended().await?;
-        for (attempt, extents) in live.into_iter().filter(|(a, _)| self.request.selects(*a)) {
-            locations.entry(attempt).or_insert(Location::Extents(extents));
-        }
+        let live = live.into_iter().filter(|(attempt, _)| self.request.selects(*attempt));
+        let live = live.map(|(attempt, extents)| (attempt, Location::Extents(extents))).collect();
+        let locations = self.locate_all(live).await?;
         self.read(locations).await?;
 
         loop {
@@ -138,29 +147,35 @@ impl LocalReader {
         }
     }
 
-    /// Looks up the output of finished attempts, on a blocking thread since this opens a file for
-    /// each. If the output of one attempt cannot be found, a mark is shown for it and the others
-    /// are still read. Reading starts at the positions reached by earlier reads.
-    async fn locate_ended(&mut self) -> Result<Locations, ReadError> {
+    /// Adds the output of finished attempts to that of the active ones, and finds where reading
+    /// starts in each. That happens on a blocking thread, since it opens files. If the output of one
+    /// attempt cannot be found, a mark is shown for it and the others are still read.
+    async fn locate_all(&mut self, mut locations: Locations) -> Result<Locations, ReadError> {
         let LocalOutput { store, live } = self.local.clone();
         let ended = std::mem::take(&mut self.request.ended);
         let positions = std::mem::take(&mut self.request.positions);
-        if ended.is_empty() && positions.is_empty() {
-            return Ok(Locations::new());
+        let last_bytes = self.request.last_bytes;
+        if ended.is_empty() && positions.is_empty() && last_bytes == 0 {
+            return Ok(locations);
         }
-        let Some(mut merge) = self.merge.take() else { return Ok(Locations::new()) };
+
+        let Some(mut progress) = self.progress.take() else { return Ok(locations) };
         let work = move || {
             for (attempt, position) in positions {
-                merge.begin_at(&store, attempt, position);
+                progress.merge.begin_at(&store, attempt, position);
             }
-            let locations = ended
-                .iter()
-                .filter_map(|ended| Some((ended.attempt, locate(&store, &live, ended)?)))
-                .collect();
-            (merge, locations)
+            for ended in &ended {
+                locations.extend(locate(&store, &live, ended).map(|found| (ended.attempt, found)));
+            }
+            for (attempt, location) in &mut locations {
+                if let Location::Extents(extents) | Location::Lost(extents) = location {
+                    progress.skip(&store, *attempt, extents, last_bytes);
+                }
+            }
+            (progress, locations)
         };
-        let (merge, locations) = tokio::task::spawn_blocking(work).await.map_err(panicked)?;
-        self.merge = Some(merge);
+        let (progress, locations) = tokio::task::spawn_blocking(work).await.map_err(panicked)?;
+        self.progress = Some(progress);
         Ok(locations)
     }
 
@@ -173,15 +188,13 @@ impl LocalReader {
         loop {
             // Room comes first, or a stalled reader would have another piece waiting here.
             let Ok(room) = self.sender.reserve().await else { return Ok(()) };
-            let Some(merge) = self.merge.take() else { return Ok(()) };
+            let Some(progress) = self.progress.take() else { return Ok(()) };
             let store = self.local.store.clone();
             let streams = self.request.streams;
             let locations = std::mem::take(&mut locations);
-            let sieve = self.sieve.take();
-            let read = move || read_batch(merge, sieve, &store, locations, streams);
+            let read = move || read_batch(progress, &store, locations, streams);
             let batch = tokio::task::spawn_blocking(read).await.map_err(panicked)?;
-            self.merge = Some(batch.merge);
-            self.sieve = batch.sieve;
+            self.progress = Some(batch.progress);
             if !batch.chunks.is_empty() {
                 self.caught_up_reported = false;
                 room.send(Ok(Piece { chunks: batch.chunks, caught_up: false }));
@@ -192,6 +205,30 @@ impl LocalReader {
             if !batch.more || self.sender.is_closed() {
                 return Ok(());
             }
+        }
+    }
+}
+
+impl Progress {
+    /// Shortens the extents of an attempt to what follows the position of an earlier read, or else to `last_bytes`.
+    fn skip(
+        &mut self,
+        store: &Store,
+        attempt: Attempt,
+        extents: &mut Vec<Extent>,
+        last_bytes: u64,
+    ) {
+        let position = self.merge.read_position(attempt);
+        if position != ReadPosition::default() {
+            if let Some(rest) = store.skip_to(attempt, extents, position.bytes) {
+                *extents = rest;
+            }
+        } else if last_bytes > 0
+            && let Some((skipped, rest)) = store.skip_to_end(attempt, extents, last_bytes)
+        {
+            self.merge.begin_at(store, attempt, ReadPosition { bytes: skipped.position, marks: 0 });
+            self.skipped.insert(attempt, skipped);
+            *extents = rest;
         }
     }
 }
@@ -229,33 +266,32 @@ fn locate(store: &Store, live: &LiveOutput, ended: &EndedAttempt) -> Option<Loca
 
 /// The result of one call on a blocking thread.
 struct ReadBatch {
-    merge: Merge,
-    sieve: Option<Sieve>,
+    progress: Progress,
     chunks: Vec<PositionedChunk>,
     more: bool,
     failed: Option<String>,
 }
 
 fn read_batch(
-    merge: Merge,
-    sieve: Option<Sieve>,
+    progress: Progress,
     store: &Store,
     locations: Locations,
     streams: Streams,
 ) -> ReadBatch {
-    let mut batch = ReadBatch { merge, sieve, chunks: Vec::new(), more: true, failed: None };
+    let mut batch = ReadBatch { progress, chunks: Vec::new(), more: true, failed: None };
+    let merge = &mut batch.progress.merge;
     for (attempt, location) in locations {
         match location {
-            Location::Extents(extents) => batch.merge.extend(store, attempt, &extents),
-            Location::Lost(extents) => batch.merge.lost(store, attempt, &extents),
-            Location::Unlisted(why) => batch.merge.unlisted(store, attempt, &why),
+            Location::Extents(extents) => merge.extend(store, attempt, &extents),
+            Location::Lost(extents) => merge.lost(store, attempt, &extents),
+            Location::Unlisted(why) => merge.unlisted(store, attempt, &why),
         }
     }
 
     let mut bytes = 0;
     let mut frames = 0;
     while batch.chunks.len() < CHUNKS_AT_ONCE && frames < FRAMES_AT_ONCE && bytes < PIECE_BYTES {
-        match batch.merge.next() {
+        match batch.progress.merge.next() {
             Some(Ok(chunk)) => {
                 frames += 1;
                 bytes += batch.add(chunk, streams);
@@ -275,19 +311,20 @@ fn read_batch(
 
 impl ReadBatch {
     fn add(&mut self, mut chunk: segments::Chunk, streams: Streams) -> usize {
-        let position = self.merge.read_position(chunk.attempt);
+        let position = self.progress.merge.read_position(chunk.attempt);
         let attempt = chunk.attempt;
+        let skipped = self.progress.skipped.remove(&attempt);
         let stream = chunk.stream as u8;
         let time_us = chunk.time_us;
         if chunk.stream != segments::Stream::Mark
-            && let Some(sieve) = &mut self.sieve
+            && let Some(sieve) = &mut self.progress.sieve
         {
             chunk.data = sieve.pass((attempt, stream), &chunk.data);
         }
 
         if streams.includes(stream) && !chunk.data.is_empty() {
             let length = chunk.data.len();
-            let chunk = Chunk::new(attempt, stream, time_us, chunk.data);
+            let chunk = Chunk { skipped, ..Chunk::new(attempt, stream, time_us, chunk.data) };
             self.chunks.push(PositionedChunk { chunk, position });
             return length;
         }
@@ -299,7 +336,7 @@ impl ReadBatch {
                 last.position = position;
             }
             _ => {
-                let chunk = Chunk::new(attempt, stream, time_us, Vec::new());
+                let chunk = Chunk { skipped, ..Chunk::new(attempt, stream, time_us, Vec::new()) };
                 self.chunks.push(PositionedChunk { chunk, position });
             }
         }

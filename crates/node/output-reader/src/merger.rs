@@ -62,6 +62,12 @@ pub(crate) enum Step {
 }
 
 impl OutputMerger {
+    /// A merger that treats the output before these positions as delivered.
+    pub(crate) fn starting_at(positions: &BTreeMap<Attempt, u64>) -> OutputMerger {
+        let position = |(&attempt, &bytes)| (attempt, ReadPosition { bytes, marks: 0 });
+        OutputMerger { positions: positions.iter().map(position).collect(), ..Default::default() }
+    }
+
     /// Adds a reader for a node.
     pub(crate) fn add(&mut self, node: NodeId, request: ReadRequest, reader: OutputReader) {
         self.caught_up_reported = false;
@@ -176,7 +182,7 @@ impl OutputMerger {
         }
     }
 
-    /// Advances the position. Returns the chunk unless it is empty or a duplicate.
+    /// Advances the position. Returns the chunk unless it tells nothing or is a duplicate.
     fn deliver(&mut self, source: usize, positioned: PositionedChunk) -> Option<Chunk> {
         let PositionedChunk { mut chunk, position } = positioned;
         let last_position = self.positions.entry(chunk.attempt).or_default();
@@ -189,7 +195,7 @@ impl OutputMerger {
                 || position.bytes < self.sources[source].size_of(chunk.attempt);
         }
         *last_position = position;
-        (!chunk.data.is_empty()).then_some(chunk)
+        (!chunk.data.is_empty() || chunk.skipped.is_some()).then_some(chunk)
     }
 }
 

@@ -52,6 +52,8 @@ pub struct ReadRequest {
     pub(crate) streams: Streams,
     /// Lines that do not match this may be left out; empty for none.
     pub(crate) grep: String,
+    /// If not 0, all but about this much at the end of each attempt without a position may be left out.
+    pub(crate) last_bytes: u64,
     /// Continue with new output.
     pub(crate) follow: bool,
     pub(crate) ended: Vec<EndedAttempt>,

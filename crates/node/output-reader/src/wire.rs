@@ -7,9 +7,9 @@ use model::{Attempt, OutputRef, RangeSet, RunId};
 use proto::job;
 use proto::session::{
     EndedOutput, IndexRange, Output, OutputChunk, OutputEnd, OutputPosition, OutputRequest,
-    OutputStreams, TaskElements,
+    OutputStreams, SkippedOutput, TaskElements,
 };
-use segments::ReadPosition;
+use segments::{ReadPosition, Skipped};
 
 use crate::chunk::{Chunk, Piece, PositionedChunk, Streams};
 use crate::reader::ReadError;
@@ -46,6 +46,7 @@ impl ReadRequest {
             attempt: self.attempt.unwrap_or(0),
             follow: self.follow,
             grep: self.grep.clone(),
+            last_bytes: self.last_bytes,
             ..OutputRequest::default()
         };
         first.set_streams(self.streams.into());
@@ -99,6 +100,7 @@ impl ReadRequest {
             streams: message.streams().into(),
             follow: message.follow,
             grep: message.grep.clone(),
+            last_bytes: message.last_bytes,
             ..ReadRequest::default()
         };
         for elements in &message.live {
@@ -190,6 +192,9 @@ pub(crate) fn chunk(positioned: PositionedChunk, with_attempt: bool) -> OutputCh
         data: chunk.data,
         bytes: position.bytes,
         marks: position.marks,
+        skipped: chunk.skipped.map(|Skipped { position, stdout_bytes, stderr_bytes }| {
+            SkippedOutput { position, stdout_bytes, stderr_bytes }
+        }),
     }
 }
 
@@ -211,7 +216,13 @@ pub(crate) fn piece(run: RunId, output: Output) -> (Option<Piece>, Option<Result
 /// Decodes a chunk.
 pub(crate) fn positioned(attempt: Attempt, message: OutputChunk) -> Option<PositionedChunk> {
     let stream = u8::try_from(message.stream).ok().filter(|stream| (1..=3).contains(stream))?;
-    let chunk = Chunk::new(attempt, stream, message.time_us, message.data);
+    let mut chunk = Chunk::new(attempt, stream, message.time_us, message.data);
+    chunk.skipped =
+        message.skipped.map(|SkippedOutput { position, stdout_bytes, stderr_bytes }| Skipped {
+            position,
+            stdout_bytes,
+            stderr_bytes,
+        });
     Some(PositionedChunk {
         chunk,
         position: ReadPosition { bytes: message.bytes, marks: message.marks },

@@ -24,7 +24,7 @@ pub use mark::was_stored;
 pub use read::{
     AttemptReader, ByOwner, Chunk, Cursor, Entry, FileGroup, FileGroupKind, FindOwners, FoundEnd,
     Limits, Merge, Portion, PortionLimit, PruneResult, ReadError, ReadPosition, Recovered,
-    SaveError, Store, Tail,
+    SaveError, Skipped, Store, Tail,
 };
 pub use space::{DiskSpace, SpaceShortage};
 pub use stream::Stream;

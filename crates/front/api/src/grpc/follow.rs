@@ -11,7 +11,7 @@ use tonic::Status;
 
 use crate::auth::caller::Caller;
 use crate::calls::transfer::output;
-use crate::calls::transfer::tail::LineSkipper;
+use crate::calls::transfer::tail::Preceding;
 use crate::reply::refusal::status;
 use crate::reply::streams::ResponseSender;
 
@@ -33,7 +33,7 @@ pub(super) async fn run(
     let wrap = move |chunk| event(Kind::Output(chunk));
 
     let following = async {
-        output::forward(logs, 0, LineSkipper::default(), responses.clone(), wrap).await?;
+        output::forward(logs, 0, Preceding::default(), responses.clone(), wrap).await?;
         handle.runs().wait(&id, |_| ()).await.map_err(|refused| status(&refused))
     };
     let followed = handle.runs().unless_deadlocked(caller.parent(), &id, following).await;

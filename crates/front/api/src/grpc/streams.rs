@@ -9,7 +9,7 @@ use super::shutdown_progress::shutdown_progress;
 use super::transport::{Grpc, refused, unpack};
 use crate::calls::access::audit;
 use crate::calls::transfer::output;
-use crate::calls::transfer::tail::LineSkipper;
+use crate::calls::transfer::tail::Preceding;
 use crate::calls::transfer::upload::upload;
 use crate::calls::{checked_ids, watch};
 use crate::reply::streams::{ResponseStream, stream_response};
@@ -61,23 +61,19 @@ impl Grpc {
         let streams = output::streams(streams).map_err(refused)?;
         let grep = node_services::Pattern::parse(&grep).map_err(refused)?;
 
-        let request = node_services::LogsRequest { follow, streams, grep: grep.clone() };
-        let logs = self.service.handle.runs().logs(&id, request).await.map_err(refused)?;
+        let mut request =
+            node_services::LogsRequest { follow, streams, grep, ..Default::default() };
+        let handle = &self.service.handle;
+        let mut preceding = Preceding::default();
+        if let Some(lines) = tail {
+            let found = Preceding::find(handle, &id, &request, since_ms, lines).await;
+            preceding = found.map_err(refused)?;
+            request.start = preceding.start();
+        }
 
-        // To find where the tail begins, the lines so far are counted in a separate pass.
-        let past = if tail.is_some() {
-            let request = node_services::LogsRequest { follow: false, streams, grep };
-            Some(self.service.handle.runs().logs(&id, request).await.map_err(refused)?)
-        } else {
-            None
-        };
-
-        Ok(stream_response(|responses| async move {
-            let skipper = match past.zip(tail) {
-                Some((past, lines)) => output::skip_to_last(past, since_ms, lines).await?,
-                None => LineSkipper::default(),
-            };
-            output::forward(logs, since_ms, skipper, responses, |chunk| chunk).await
+        let logs = handle.runs().logs(&id, request).await.map_err(refused)?;
+        Ok(stream_response(|responses| {
+            output::forward(logs, since_ms, preceding, responses, |chunk| chunk)
         }))
     }
 

@@ -26,7 +26,8 @@ use super::request::{Id, Params};
 use super::sse;
 use super::state::Rest;
 use crate::auth::caller::Caller;
-use crate::calls::transfer::output::{Offsets, is_since};
+use crate::calls::transfer::output::Offsets;
+use crate::calls::transfer::tail::is_since;
 use crate::reply::problem::Problem;
 use crate::reply::unsent::Unsent;
 
@@ -103,7 +104,12 @@ pub(super) async fn read(
     let since_ms = instant("since", params.since.as_deref())?;
 
     let grep = node_services::Pattern::parse(&params.grep.unwrap_or_default())?;
-    let request = LogsRequest { follow: params.follow, streams: params.stream.into(), grep };
+    let request = LogsRequest {
+        follow: params.follow,
+        streams: params.stream.into(),
+        grep,
+        ..Default::default()
+    };
     let id = rest.service.locate_output(&caller, &id.select(params.select.as_deref())).await?;
     let logs = rest.service.handle.runs().logs(&id, request).await?;
     let unsent = Unsent::default();
@@ -138,7 +144,7 @@ impl OutputStream {
                 Err(refused) => return Some(Err(refused)),
             };
             let new = self.seen.take(self.offsets.message(&self.logs, chunk));
-            if let Some(chunk) = new.filter(|chunk| is_since(chunk, self.since_ms)) {
+            if let Some(chunk) = new.filter(|chunk| is_since(chunk.time_us, self.since_ms)) {
                 self.unsent.add(Box::new(permit));
                 return Some(Ok(chunk));
             }

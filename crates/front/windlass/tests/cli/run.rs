@@ -297,6 +297,21 @@ fn the_last_lines_and_what_comes_after_them_are_shown() {
 }
 
 #[test]
+fn the_last_lines_of_long_output_have_the_offsets_of_their_streams() {
+    let node = Home::new().up();
+    let script = "echo early >&2; seq 300000; head -c 200000 /dev/zero | tr '\\0' x; echo";
+    assert_eq!(node.windlass(&["run", "--", "sh", "-c", script]).stdout().len(), 2_188_896);
+
+    let last = node.windlass(&["logs", "--stdout", "-n", "2", "1"]).stdout();
+    assert!(last == format!("300000\n{}\n", "x".repeat(200_000)), "{} bytes", last.len());
+    assert_eq!(node.windlass(&["logs", "--stderr", "-n", "2", "1"]).0.stderr, b"early\n");
+
+    let pieces = node.windlass(&["logs", "--stdout", "--json", "-n", "1", "1"]).stdout();
+    let first: serde_json::Value = serde_json::from_str(pieces.lines().next().unwrap()).unwrap();
+    assert_eq!(first["offset"], 1_988_895);
+}
+
+#[test]
 fn the_whole_environment_is_taken_along() {
     let node = Home::new().up();
     let script = "echo $COLOR $SIZE $TERM$WINDLASS_NODE";

@@ -191,7 +191,7 @@ impl Watches {
     /// All of its stdout: a part could end in the middle of a key.
     async fn output(&self, attempt: &str) -> Result<Vec<u8>, String> {
         let unread = |why: &dyn std::fmt::Display| format!("its output cannot be read: {why:.300}");
-        let request = LogsRequest { follow: false, streams: Streams::Stdout, grep: None };
+        let request = LogsRequest { streams: Streams::Stdout, ..LogsRequest::default() };
         let mut logs =
             self.handle.runs().logs(attempt, request).await.map_err(|why| unread(&why))?;
         let mut output = Vec::new();

@@ -9,12 +9,14 @@ mod inherited;
 pub(crate) mod locations;
 mod reader;
 mod retries;
+mod start;
 
 use std::sync::Arc;
 
 use model::{JobSpec, Refused, TaskPosition, TaskSpec};
 use query::Resolved;
 pub use reader::{LogsRequest, ReaderContext};
+pub use start::Start;
 use tokio::sync::mpsc;
 
 use crate::{BufferPermit, Chunk};

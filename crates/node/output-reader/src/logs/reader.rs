@@ -18,6 +18,7 @@ use tokio::time::Instant;
 
 use super::locations::{self, EndedByNode};
 use super::retries::{PendingRead, RetryAction, RetryQueue};
+use super::start::Start;
 use crate::grep::{Grep, Pattern};
 use crate::{
     BufferPermit, Chunk, EndedAttempt, Finished, Forwarded, LISTED_MAX, OutputIndex, OutputMerger,
@@ -37,6 +38,8 @@ pub struct LogsRequest {
     pub streams: Streams,
     /// Only the lines that match this.
     pub grep: Option<Pattern>,
+    /// Where to begin in each attempt.
+    pub start: Start,
 }
 
 /// The parts of the node that a reader needs.
@@ -100,10 +103,14 @@ impl Reader {
         options: LogsRequest,
         sender: mpsc::Sender<Result<(Chunk, BufferPermit), Refused>>,
     ) -> Reader {
+        let merger = match &options.start {
+            Start::At(positions) => OutputMerger::starting_at(positions),
+            Start::Beginning | Start::NearEnd(_) => OutputMerger::default(),
+        };
         Reader {
             retries: RetryQueue::new(&context.sources),
             selected: locations::indices(&resolved),
-            merger: OutputMerger::default(),
+            merger,
             grep: options.grep.clone().map(Grep::new),
             followed: BTreeSet::new(),
             marked_lost: BTreeSet::new(),
@@ -189,12 +196,18 @@ impl Reader {
     }
 
     fn request(&self, ended: Vec<EndedAttempt>, with_live: bool) -> ReadRequest {
+        let last_bytes = match self.options.start {
+            // A search needs the beginning of each line, and its offsets count the matches.
+            Start::NearEnd(bytes) if self.options.grep.is_none() => bytes,
+            _ => 0,
+        };
         ReadRequest {
             run: self.resolved.run,
             live: if with_live { self.selected.clone() } else { BTreeMap::new() },
             attempt: self.resolved.attempt,
             streams: self.options.streams,
             grep: self.options.grep.iter().map(|pattern| pattern.text.as_str()).collect(),
+            last_bytes,
             follow: with_live && self.options.follow,
             ended,
             positions: BTreeMap::new(),

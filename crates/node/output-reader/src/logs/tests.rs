@@ -16,7 +16,6 @@ use tokio::sync::watch;
 
 use super::reader::ReaderContext;
 use super::*;
-use crate::Streams;
 use crate::tests::{Control, PATIENCE, RUN, Session, Worker, attempt, node, numbered, report};
 
 /// A control node, the workers 2 and 3, and a run with an array of four elements.
@@ -100,6 +99,10 @@ impl World {
     }
 
     fn read(&self, id: &str, follow: bool) -> Logs {
+        self.read_with(id, LogsRequest { follow, ..LogsRequest::default() })
+    }
+
+    fn read_with(&self, id: &str, request: LogsRequest) -> Logs {
         let view = self.views.borrow().clone();
         let resolved = query::resolve(&view, &self.history, id).unwrap();
         let context = ReaderContext {
@@ -109,7 +112,7 @@ impl World {
             sources: self.control.sources.clone(),
             stopped: std::future::pending().boxed().shared(),
         };
-        start(context, resolved, LogsRequest { follow, streams: Streams::Both, grep: None })
+        start(context, resolved, request)
     }
 }
 
@@ -358,4 +361,37 @@ async fn stalled_readers_share_a_budget_and_delay_no_others() {
     }
     assert_eq!(rest(&mut world.read("1[1]", false)).await.len(), words.len());
     assert!(waiting() <= 256 + stopped.len(), "{} wait", waiting());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_the_end_of_long_output_is_sent_if_no_more_is_wanted() {
+    const PART: usize = 40_000;
+    let mut world = World::new();
+    let mut two = Worker::new();
+    let _session = Session::open(&two, 2, &world.control);
+    world.place(2, 1);
+    two.write_to(attempt(1), segments::Stream::Stderr, 1, b"warning\n");
+    let words = numbered(0..500_000);
+    for (count, part) in (1..).zip(words.chunks(PART)) {
+        two.write(attempt(1), count * 100_000, part);
+    }
+    let stdout_bytes = (words.len() - PART) as u64;
+    let expected = segments::Skipped { position: stdout_bytes + 8, stdout_bytes, stderr_bytes: 8 };
+
+    for has_ended in [false, true] {
+        if has_ended {
+            world.end(2, 1, &two.end(attempt(1)));
+            two.local.live.forget(&[attempt(1)]);
+        }
+        let read = |start| world.read_with("1[1]", LogsRequest { start, ..Default::default() });
+
+        let mut logs = read(Start::NearEnd(1_000));
+        let only = logs.next().await.unwrap().unwrap();
+        assert_eq!(only.skipped, Some(expected));
+        assert!(words.ends_with(&only.data) && only.data.len() == PART);
+        assert_eq!(rest(&mut logs).await, "");
+
+        let mut again = read(Start::At(Arc::new([(attempt(1), expected.position)].into())));
+        assert!(rest(&mut again).await.as_bytes() == only.data);
+    }
 }

@@ -20,6 +20,7 @@ mod reader;
 mod recover;
 mod removed;
 mod scan;
+mod skip;
 mod store;
 mod tail;
 
@@ -33,5 +34,6 @@ pub use merge::Merge;
 pub use owners::FindOwners;
 pub use prune::{Limits, PruneResult};
 pub use reader::{AttemptReader, Chunk, ReadPosition};
+pub use skip::Skipped;
 pub use store::{Recovered, Store};
 pub use tail::Tail;

@@ -18,6 +18,7 @@ use super::file_groups::{self, FileGroup};
 use super::owners::FindOwners;
 use super::prune::{self, Limits, PruneResult, PruneState};
 use super::reader::AttemptReader;
+use super::skip::{self, Skipped};
 use super::tail::{self, Tail};
 use super::{lost, missing_end, recover};
 use crate::space::{DiskSpace, SpaceShortage};
@@ -63,6 +64,27 @@ impl Store {
     /// [`AttemptReader::extend`] adds more.
     pub fn read(&self, attempt: Attempt, extents: &[Extent]) -> AttemptReader {
         AttemptReader::new(Arc::clone(&self.blocks), attempt, extents)
+    }
+
+    /// Shortens an attempt's extents to about their last `last_bytes`, and tells what that leaves out. A reader has to
+    /// begin at that position. `None` if nothing can be left out.
+    pub fn skip_to_end(
+        &self,
+        attempt: Attempt,
+        extents: &[Extent],
+        last_bytes: u64,
+    ) -> Option<(Skipped, Vec<Extent>)> {
+        skip::to_end(self.blocks.dir(), attempt, extents, last_bytes)
+    }
+
+    /// Shortens an attempt's extents to what a reader needs that begins at this position. `None` if it needs all.
+    pub fn skip_to(
+        &self,
+        attempt: Attempt,
+        extents: &[Extent],
+        position: u64,
+    ) -> Option<Vec<Extent>> {
+        skip::to_position(self.blocks.dir(), attempt, extents, position)
     }
 
     /// Searches the last segments of a killed supervisor for the ends of these attempts. Reads at

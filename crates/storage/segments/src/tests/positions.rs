@@ -1,6 +1,7 @@
 //! Continuing where another reader stopped, and reading only the tail.
 
 use model::{Attempt, OutputRef};
+use proto::supervisor::Extent;
 use tempfile::TempDir;
 
 use super::{Harness, attempt, small_config};
@@ -25,10 +26,18 @@ fn written(dir: &TempDir) -> (Store, OutputRef) {
 }
 
 fn merged(store: &Store, at: OutputRef, from: ReadPosition) -> Vec<(Chunk, ReadPosition)> {
+    merged_from(store, &store.ended(at).unwrap(), from)
+}
+
+fn merged_from(
+    store: &Store,
+    extents: &[Extent],
+    from: ReadPosition,
+) -> Vec<(Chunk, ReadPosition)> {
     let one: Attempt = attempt(1);
     let mut merge = Merge::default();
     merge.begin_at(store, one, from);
-    merge.extend(store, one, &store.ended(at).unwrap());
+    merge.extend(store, one, extents);
     let mut all = Vec::new();
     while let Some(chunk) = merge.next() {
         all.push((chunk.unwrap(), merge.read_position(one)));
@@ -46,6 +55,46 @@ fn a_reader_can_continue_after_any_chunk() {
     for (count, (_, place)) in all.iter().enumerate() {
         assert!(count == 0 || *place > all[count - 1].1, "places grow");
         assert_eq!(merged(&store, at, *place), all[count + 1..], "from chunk {count} on");
+    }
+}
+
+#[test]
+fn a_reader_continues_without_passing_what_precedes_its_position() {
+    let dir = TempDir::new().unwrap();
+    let (store, at) = written(&dir);
+    let extents = store.ended(at).unwrap();
+    let all = merged(&store, at, ReadPosition::default());
+    let mut left_bytes = u64::MAX;
+    for (count, (_, place)) in all.iter().enumerate() {
+        let rest = store.skip_to(attempt(1), &extents, place.bytes).unwrap();
+        assert_eq!(merged_from(&store, &rest, *place), all[count + 1..], "from chunk {count} on");
+        left_bytes = rest.iter().map(|extent| extent.length).sum();
+    }
+    assert!(left_bytes < 500, "{left_bytes} bytes are read at the end");
+}
+
+#[test]
+fn skipping_to_the_end_counts_what_is_stored_of_each_stream() {
+    let dir = TempDir::new().unwrap();
+    let (store, at) = written(&dir);
+    let extents = store.ended(at).unwrap();
+    let all = merged(&store, at, ReadPosition::default());
+    assert_eq!(store.skip_to_end(attempt(1), &extents, 1 << 20), None);
+
+    for last_bytes in (1..15_000).step_by(500) {
+        let (skipped, rest) = store.skip_to_end(attempt(1), &extents, last_bytes).unwrap();
+        let left_bytes: u64 = rest.iter().map(|extent| extent.length).sum();
+        assert!((last_bytes..last_bytes + 1_000).contains(&left_bytes), "{left_bytes}");
+
+        let read = merged_from(&store, &rest, ReadPosition { bytes: skipped.position, marks: 0 });
+        let (before, after) = all.split_at(all.len() - read.len());
+        assert_eq!(read, after);
+        let bytes_of = |stream| -> u64 {
+            let chunks = before.iter().filter(|(chunk, _)| chunk.stream == stream);
+            chunks.map(|(chunk, _)| chunk.data.len() as u64).sum()
+        };
+        assert_eq!(skipped.stdout_bytes, bytes_of(Stream::Stdout));
+        assert_eq!(skipped.stderr_bytes, bytes_of(Stream::Stderr));
     }
 }
 

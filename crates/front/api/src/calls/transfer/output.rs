@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use model::Attempt;
-use node_services::{Chunk, Logs, Refused, Streams};
+use node_services::{Chunk, Logs, Refused, Skipped, Streams};
 use proto::api::OutputChunk;
 use proto::api::logs_request::Streams as Wanted;
 use tonic::Status;
 
-use crate::calls::transfer::tail::{LineCounter, LineSkipper};
+use crate::calls::transfer::tail::{Preceding, is_since};
 use crate::reply::refusal::{invalid, status};
 use crate::reply::streams::ResponseSender;
 
@@ -22,43 +22,21 @@ pub(crate) fn streams(wanted: i32) -> Result<Streams, Refused> {
     }
 }
 
-/// Whether a chunk was written at this time or later, in Unix milliseconds.
-pub(crate) fn is_since(chunk: &OutputChunk, since_ms: u64) -> bool {
-    chunk.time_us >= since_ms.saturating_mul(1_000)
-}
-
-/// Finds where the last lines of `logs` begin that were written since then.
-pub(crate) async fn skip_to_last(
-    mut logs: Logs,
-    since_ms: u64,
-    lines: u32,
-) -> Result<LineSkipper, Status> {
-    let mut counter = LineCounter::default();
-    let mut offsets = Offsets::default();
-    while let Some(chunk) = logs.next().await {
-        let chunk = offsets.message(&logs, chunk.map_err(|refused| status(&refused))?);
-        if is_since(&chunk, since_ms) {
-            counter.add(&chunk.data);
-        }
-    }
-    Ok(counter.skip_to_last(lines))
-}
-
-/// Sends what of `logs` was written since then, without the lines to skip; `wrap` makes a message of
-/// each chunk.
+/// Sends what of `logs` was written since then, without what precedes the wanted lines; `wrap` makes
+/// a message of each chunk.
 pub(crate) async fn forward<T>(
     mut logs: Logs,
     since_ms: u64,
-    mut skipper: LineSkipper,
+    mut preceding: Preceding,
     responses: ResponseSender<T>,
     wrap: impl Fn(OutputChunk) -> T + Send,
 ) -> Result<(), Status> {
-    let mut offsets = Offsets::default();
+    let mut offsets = Offsets::after(&preceding.skipped);
     while let Some(chunk) = logs.next_with_permit().await {
         let (chunk, waiting) = chunk.map_err(|refused| status(&refused))?;
         let chunk = offsets.message(&logs, chunk);
-        let new = Some(chunk).filter(|chunk| is_since(chunk, since_ms));
-        if let Some(chunk) = new.and_then(|chunk| skipper.rest(chunk)) {
+        let new = Some(chunk).filter(|chunk| is_since(chunk.time_us, since_ms));
+        if let Some(chunk) = new.and_then(|chunk| preceding.lines.rest(chunk)) {
             responses.send_holding(wrap(chunk), waiting).await?;
         }
     }
@@ -70,6 +48,14 @@ pub(crate) async fn forward<T>(
 pub(crate) struct Offsets(BTreeMap<(Attempt, u8), u64>);
 
 impl Offsets {
+    /// The offsets that a reader of all output would have reached.
+    fn after(skipped: &BTreeMap<Attempt, Skipped>) -> Offsets {
+        let streams = |(&attempt, skipped): (&Attempt, &Skipped)| {
+            [((attempt, 1), skipped.stdout_bytes), ((attempt, 2), skipped.stderr_bytes)]
+        };
+        Offsets(skipped.iter().flat_map(streams).collect())
+    }
+
     /// The message for the next chunk of `logs`.
     pub(crate) fn message(&mut self, logs: &Logs, chunk: Chunk) -> OutputChunk {
         let element = chunk.attempt.element;

@@ -1,11 +1,100 @@
 //! Finds the last lines of output. They are counted first and then read again, so that nothing has
-//! to be held back, however many are wanted.
+//! to be held back, however many are wanted. Both passes begin near the end of each attempt.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use model::Attempt;
+use node_services::{Chunk, Handle, LogsRequest, Refused, Skipped, Start};
 use proto::api::OutputChunk;
+
+/// How much is read at first for each line that is wanted, and at least.
+const LINE_BYTES: u64 = 128;
+const LAST_BYTES_MIN: u64 = 16 << 10;
+
+/// What precedes the last lines. The default is nothing.
+#[derive(Debug, Default)]
+pub(crate) struct Preceding {
+    /// What need not be read.
+    pub(crate) skipped: BTreeMap<Attempt, Skipped>,
+    /// Removes the rest.
+    pub(crate) lines: LineSkipper,
+}
+
+impl Preceding {
+    /// Finds what precedes the last lines that were written since then.
+    pub(crate) async fn find(
+        handle: &Handle,
+        id: &str,
+        request: &LogsRequest,
+        since_ms: u64,
+        lines: u32,
+    ) -> Result<Preceding, Refused> {
+        let mut start = Start::NearEnd(LAST_BYTES_MIN.max(LINE_BYTES * u64::from(lines)));
+        loop {
+            let request = LogsRequest { follow: false, start: start.clone(), ..request.clone() };
+            let mut logs = handle.runs().logs(id, request).await?;
+            let mut pass = CountingPass::default();
+            while let Some(chunk) = logs.next().await {
+                pass.add(&chunk?, since_ms);
+            }
+
+            if let Some(preceding) = pass.finish(lines) {
+                return Ok(preceding);
+            }
+            start = start.earlier();
+        }
+    }
+
+    /// Where the second pass begins.
+    pub(crate) fn start(&self) -> Start {
+        let positions = self.skipped.iter().map(|(attempt, skipped)| (*attempt, skipped.position));
+        Start::At(Arc::new(positions.collect()))
+    }
+}
+
+/// The first pass.
+#[derive(Default)]
+struct CountingPass {
+    skipped: BTreeMap<Attempt, Skipped>,
+    all: LineCounter,
+    /// The lines among which none was skipped, unless that holds for all.
+    complete: Option<LineCounter>,
+}
+
+impl CountingPass {
+    fn add(&mut self, chunk: &Chunk, since_ms: u64) {
+        self.skipped.extend(chunk.skipped.map(|skipped| (chunk.attempt, skipped)));
+        if !is_since(chunk.time_us, since_ms) {
+            return;
+        }
+
+        if chunk.skipped.is_some() {
+            self.complete = Some(LineCounter::default());
+        }
+        self.all.add(&chunk.data);
+        if let Some(complete) = &mut self.complete {
+            complete.add(&chunk.data);
+        }
+    }
+
+    /// `None` if some of the last lines, or the beginning of the first, may have been skipped.
+    fn finish(self, lines: u32) -> Option<Preceding> {
+        if self.complete.is_some_and(|complete| complete.lines() <= lines.into()) {
+            return None;
+        }
+        Some(Preceding { skipped: self.skipped, lines: self.all.skip_to_last(lines) })
+    }
+}
+
+/// Whether a time in Unix microseconds is not before one in Unix milliseconds.
+pub(crate) fn is_since(time_us: u64, since_ms: u64) -> bool {
+    time_us >= since_ms.saturating_mul(1_000)
+}
 
 /// Counts lines. If the last one has no line break yet, it counts too.
 #[derive(Debug, Default)]
-pub(crate) struct LineCounter {
+struct LineCounter {
     breaks: u64,
     has_open_line: bool,
 }
@@ -17,15 +106,18 @@ pub(crate) struct LineSkipper {
 }
 
 impl LineCounter {
-    pub(crate) fn add(&mut self, data: &[u8]) {
+    fn add(&mut self, data: &[u8]) {
         self.breaks += data.iter().filter(|byte| **byte == b'\n').count() as u64;
         self.has_open_line = data.last().map_or(self.has_open_line, |last| *last != b'\n');
     }
 
+    fn lines(&self) -> u64 {
+        self.breaks + u64::from(self.has_open_line)
+    }
+
     /// Skips all lines but the last ones.
-    pub(crate) fn skip_to_last(&self, lines: u32) -> LineSkipper {
-        let all = self.breaks + u64::from(self.has_open_line);
-        LineSkipper { left: all.saturating_sub(lines.into()) }
+    fn skip_to_last(&self, lines: u32) -> LineSkipper {
+        LineSkipper { left: self.lines().saturating_sub(lines.into()) }
     }
 }
 
@@ -75,5 +167,27 @@ mod tests {
         check(1, &["a\nb\nc\nd\n"], "d\n");
         check(0, &["a\nb"], "");
         check(3, &[], "");
+    }
+
+    #[test]
+    fn the_last_lines_are_found_only_where_nothing_was_skipped() {
+        // Each chunk has an attempt and a millisecond of its own. A `…` stands for what was skipped before it.
+        let lines_to_skip = |lines, since_ms, chunks: &[&str]| {
+            let mut pass = CountingPass::default();
+            for (index, text) in (0..).zip(chunks) {
+                let element = model::Element { run: model::RunId(1), task: 0, index };
+                let data = text.trim_start_matches('…').into();
+                let time_us = u64::from(index) * 1_000;
+                let mut chunk = Chunk::new(Attempt { element, number: 1 }, 1, time_us, data);
+                chunk.skipped = text.starts_with('…').then(Skipped::default);
+                pass.add(&chunk, since_ms);
+            }
+            pass.finish(lines).map(|preceding| preceding.lines.left)
+        };
+        assert_eq!(lines_to_skip(9, 0, &["a\n", "b\n"]), Some(0));
+        assert_eq!(lines_to_skip(2, 0, &["a\n", "…b\nc\n", "d\n"]), Some(2));
+        assert_eq!(lines_to_skip(3, 0, &["a\n", "…b\nc\n", "d\n"]), None, "`b` may be a part");
+        assert_eq!(lines_to_skip(1, 0, &["…a\nb\nc\n", "…"]), None);
+        assert_eq!(lines_to_skip(9, 1, &["…a\n", "b\n"]), Some(0), "the skipped is too old");
     }
 }
