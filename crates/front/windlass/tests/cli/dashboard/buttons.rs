@@ -149,10 +149,10 @@ tasks: [{script: 'printf "%s in %s" "$PARAM_TEXT" "$PARAM_REGION"'}]"#;
 
     apply(
         &node,
-        "name: last\nschedule: {cron: '0 0 29 2 *', overlap: replace}\ntasks: [{script: sleep 600}]",
+        "name: newest\nschedule: {cron: '0 0 29 2 *', overlap: replace}\ntasks: [{script: sleep 600}]",
     );
-    windlass(&node, "schedule run last", "");
-    browser.go(&at(&node, "schedules/last"))?;
+    windlass(&node, "schedule run newest", "");
+    browser.go(&at(&node, "schedules/newest"))?;
     browser.click("Run now")?;
     until_readable(&browser, "Run 9 has not ended, and is canceled")?;
     assert_eq!(browser.errors()?, NO_ERRORS);
