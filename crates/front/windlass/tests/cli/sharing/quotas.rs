@@ -88,7 +88,8 @@ fn a_child_that_needs_the_quota_of_its_parent_cannot_be_awaited_but_runs_after_i
 #[test]
 fn a_tick_over_the_quota_is_refused() {
     let node = Home::new().up();
-    done(line(&node, "run --name often --every 1s --cpus 2 -- true"));
+    // A run from just before the quota would wait for good, and with `skip` hide all later ticks.
+    done(line(&node, "run --name often --every 1s --overlap allow --cpus 2 -- true"));
     done(line(&node, "quota set --default --cpus 1"));
     until(|| {
         let ledger = line(&node, "schedule history often --json").json();
