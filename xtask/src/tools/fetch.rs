@@ -23,8 +23,10 @@ pub(super) fn rsyslog(dir: &Path, _: &str) -> Result<()> {
 }
 
 /// A server, and the name service that asks it. Installing them would start services and change how users log in.
+/// The server needs exactly its own version of `libldap`, and the system may have an older one.
 pub(super) fn ldap(dir: &Path, _: &str) -> Result<()> {
-    debian::unpack(&["slapd", "ldap-utils", "nslcd", "libnss-ldapd", "libltdl7", "libwrap0"], dir)
+    let server = ["slapd", "ldap-utils", "libldap-2.5-0", "libltdl7", "libwrap0"];
+    debian::unpack(&[&server[..], &["nslcd", "libnss-ldapd"]].concat(), dir)
 }
 
 /// Installing it would start a service.
