@@ -262,10 +262,10 @@ impl Runs<'_> {
         streams: crate::Streams,
         bytes_max: usize,
     ) -> Result<Vec<u8>, Refused> {
-        let mut start = Start::NearEnd(2 * bytes_max as u64);
+        let start = Start::NearEnd(2 * bytes_max as u64);
+        let mut request = LogsRequest { streams, start, ..LogsRequest::default() };
         loop {
-            let request = LogsRequest { streams, start: start.clone(), ..LogsRequest::default() };
-            let mut logs = self.logs(id, request).await?;
+            let mut logs = self.logs(id, request.clone()).await?;
             let mut end = Vec::new();
             let mut is_all = true;
             while let Some(chunk) = logs.next().await {
@@ -281,7 +281,7 @@ impl Runs<'_> {
             if is_all || end.len() == bytes_max {
                 return Ok(end);
             }
-            start = start.earlier();
+            request.start = request.start.earlier();
         }
     }
 

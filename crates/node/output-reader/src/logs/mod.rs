@@ -16,6 +16,7 @@ use std::sync::Arc;
 use model::{JobSpec, Refused, TaskPosition, TaskSpec};
 use query::Resolved;
 pub use reader::{LogsRequest, ReaderContext};
+pub use retries::Silences;
 pub use start::Start;
 use tokio::sync::mpsc;
 

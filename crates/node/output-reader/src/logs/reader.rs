@@ -17,7 +17,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
 use super::locations::{self, EndedByNode};
-use super::retries::{PendingRead, RetryAction, RetryQueue};
+use super::retries::{PendingRead, RetryAction, RetryQueue, Silences};
 use super::start::Start;
 use crate::grep::{Grep, Pattern};
 use crate::{
@@ -40,6 +40,8 @@ pub struct LogsRequest {
     pub grep: Option<Pattern>,
     /// Where to begin in each attempt.
     pub start: Start,
+    /// How long this request and its clones have waited for nodes.
+    pub silences: Silences,
 }
 
 /// The parts of the node that a reader needs.
@@ -108,7 +110,7 @@ impl Reader {
             Start::Beginning | Start::NearEnd(_) => OutputMerger::default(),
         };
         Reader {
-            retries: RetryQueue::new(&context.sources),
+            retries: RetryQueue::new(&context.sources, options.silences.clone()),
             selected: locations::indices(&resolved),
             merger,
             grep: options.grep.clone().map(Grep::new),

@@ -2,6 +2,7 @@
 //! replaced by a fallback after a while.
 
 use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use model::NodeId;
@@ -30,12 +31,21 @@ pub(super) struct PendingRead {
     requested_at: Instant,
 }
 
+/// Since when nodes have not answered. Clones share this, so that several passes over the same output wait only once.
+#[derive(Clone, Debug, Default)]
+pub struct Silences(Arc<Mutex<BTreeMap<NodeId, Instant>>>);
+
+impl Silences {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, Instant>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
 /// The reads that wait for their nodes.
 #[derive(Debug)]
 pub(super) struct RetryQueue {
     entries: Vec<PendingRead>,
-    /// When each of these nodes last sent output.
-    silent_since: BTreeMap<NodeId, Instant>,
+    silences: Silences,
     changes: watch::Receiver<u64>,
     /// There are other control nodes, so a retry may succeed even if no node has connected here.
     has_others: bool,
@@ -50,10 +60,10 @@ pub(super) enum RetryAction {
 }
 
 impl RetryQueue {
-    pub(super) fn new(sources: &OutputSources) -> RetryQueue {
+    pub(super) fn new(sources: &OutputSources, silences: Silences) -> RetryQueue {
         RetryQueue {
             entries: Vec::new(),
-            silent_since: BTreeMap::new(),
+            silences,
             changes: sources.changes(),
             has_others: sources.has_others(),
         }
@@ -68,7 +78,8 @@ impl RetryQueue {
         had_output: bool,
     ) {
         let now = Instant::now();
-        let silent_since = self.silent_since.entry(node).or_insert(now);
+        let mut silences = self.silences.lock();
+        let silent_since = silences.entry(node).or_insert(now);
         if had_output {
             *silent_since = now;
         }
@@ -143,6 +154,28 @@ impl RetryQueue {
     }
 
     fn due(&self, entry: &PendingRead) -> Instant {
-        self.silent_since.get(&entry.node).copied().unwrap_or(entry.requested_at) + GIVE_UP_AFTER
+        self.silences.lock().get(&entry.node).copied().unwrap_or(entry.requested_at) + GIVE_UP_AFTER
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tests::{Control, node};
+
+    #[tokio::test(start_paused = true)]
+    async fn a_second_pass_does_not_wait_for_the_same_node_again() {
+        let control = Control::new(None);
+        let first_action = |silences: &Silences| {
+            let mut queue = RetryQueue::new(&control.sources, silences.clone());
+            queue.add(node(2), ReadRequest::default(), String::new(), false);
+            queue.next_action(&queue.entries[0], &control.sources, false)
+        };
+
+        let silences = Silences::default();
+        assert_eq!(first_action(&silences), RetryAction::Wait);
+        tokio::time::advance(GIVE_UP_AFTER).await;
+        assert_eq!(first_action(&silences), RetryAction::GiveUp);
+        assert_eq!(first_action(&Silences::default()), RetryAction::Wait);
     }
 }
