@@ -200,5 +200,7 @@ levels! {
         AWAITED_IMAGES,
         /// A run remembers the image of each task, and all attempts of the task use that one.
         PINNED_IMAGES,
+        /// Elements that start in an empty directory or in a root file system can be prefetched.
+        PREFETCH_WITHOUT_UPLOADS,
     }
 }

@@ -238,8 +238,8 @@ impl<'a> Demand<'a> {
     }
 
     /// Whether elements may be placed on a node that has no room yet, and wait there.
-    pub fn allows_prefetch(&self) -> bool {
-        let allow = self.requirements.is_none_or(Requirements::allow_prefetch);
+    pub fn allows_prefetch(&self, level: u32) -> bool {
+        let allow = self.requirements.is_none_or(|required| required.allow_prefetch(level));
         allow && self.placement.allows_prefetch()
     }
 }

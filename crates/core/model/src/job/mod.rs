@@ -46,6 +46,7 @@ use std::sync::Arc;
 
 use crate::controllers::Controllers;
 use crate::counted::Counted;
+use crate::level;
 use crate::rare::{Rare, shared_default};
 use crate::resources::Resources;
 use crate::state::TaskState;
@@ -387,14 +388,13 @@ impl TaskSpec {
         self.files.has_directory || self.container.get().is_some()
     }
 
-    /// Whether an attempt needs nothing but the files of its own element. Only short attempts wait on a node, so those
-    /// are few bytes.
-    fn uploads_only_per_element(&self) -> bool {
-        let uploads = &self.files.uploads;
-        self.container.get().is_none()
-            && self.graph.needs.is_empty()
-            && !uploads.is_empty()
-            && uploads.iter().all(|upload| self.is_per_element(upload))
+    /// Whether an attempt needs an image, or more files than those of its own element. Only short attempts wait on a
+    /// node, so those are few bytes.
+    fn needs_common_files(&self) -> bool {
+        let files = &self.files;
+        !self.container.image.is_empty()
+            || files.has_directory && !self.graph.needs.is_empty()
+            || files.uploads.iter().any(|upload| !self.is_per_element(upload))
     }
 
     /// Whether the main process of its attempts is a shim, and not its command.
@@ -425,8 +425,9 @@ impl TaskSpec {
             locks: self.locks.clone(),
             level: self.level(),
             has_files: self.process.stdin.is_some()
-                || (self.has_own_files() && !self.uploads_only_per_element())
+                || self.needs_common_files()
                 || self.checkpoint.is_some(),
+            prefetch_level: if self.has_own_files() { level::PREFETCH_WITHOUT_UPLOADS } else { 0 },
             enforced: if self.limits.is_required {
                 self.limits.controllers()
             } else {

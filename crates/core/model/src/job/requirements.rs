@@ -47,9 +47,11 @@ pub struct Requirements {
     pub locks: Counted,
     /// The level that the node has to support.
     pub level: u32,
-    /// Whether it reads a file from standard input, or has a container, checkpoints, or a directory with more
+    /// Whether it reads a file from standard input, or has an image, checkpoints, or a directory with more
     /// than the files of one element.
     pub has_files: bool,
+    /// The level of the cluster from which it may be prefetched.
+    pub prefetch_level: u32,
     /// The limits that the node has to enforce.
     pub enforced: Controllers,
     /// Whether it is the node's container engine that has to enforce them.
@@ -60,8 +62,9 @@ impl Requirements {
     /// Whether its elements may wait on a node for free CPUs and memory. Counted resources
     /// and locks are taken when an element is placed, and files would take up the node's memory or
     /// disk. A drained node takes nothing in advance.
-    pub fn allow_prefetch(&self) -> bool {
-        self.counted.is_empty()
+    pub fn allow_prefetch(&self, level: u32) -> bool {
+        level >= self.prefetch_level
+            && self.counted.is_empty()
             && self.locks.is_empty()
             && !self.has_files
             && !self.nodes.allow_drained

@@ -352,7 +352,7 @@ fn check_room(
             && (is_first || extra_bytes.all(|bytes| bytes == 0))
     } else if pick.prefetched {
         // Prefetched attempts take any room that becomes free, so they cannot honour a headroom.
-        demand.allows_prefetch()
+        demand.allows_prefetch(context.level)
             && run.allows_prefetch(pick.task)
             && with_memory(Room::empty(node), extra_bytes.max()).fit(&demand, 1).is_ok()
             && node.prefetched + count <= Node::PREFETCHED_MAX

@@ -1,6 +1,7 @@
 //! Which attempts have resources allocated on a node, and which are prefetched.
 
-use model::{RunId, level};
+use model::{JobSpec, RunId, TaskSpec, Upload, level};
+use proto::record::{SubmitJob, command::Kind};
 use state_machine::Answer;
 
 use crate::new_cluster;
@@ -62,4 +63,36 @@ fn growing_a_node_allocates_resources_to_prefetched_attempts() {
     assert_eq!(allocated_and_prefetched(&world), (1_000, 1));
     world.apply(register(0, 0, 2), (1, 1));
     assert_eq!(allocated_and_prefetched(&world), (2_000, 0));
+}
+
+#[test]
+fn elements_with_files_are_prefetched_only_if_nothing_common_has_to_be_fetched() {
+    let placed = |level, change: fn(&mut TaskSpec)| {
+        let mut task = TaskSpec::new(vec!["true".into()]);
+        task.resources.cpu_milli = 1_000;
+        change(&mut task);
+        let job = proto::encode_job(&JobSpec { tasks: vec![task], ..JobSpec::default() });
+        let mut world = new_cluster();
+        world.apply(register(0, 0, 1), (1, 1));
+        world.apply(Kind::SubmitJob(SubmitJob { job, ..SubmitJob::default() }), (1, 1));
+        let kind = place(&world.state, 0, 0, 1, true, false).unwrap();
+        world.apply_at(level, kind, (1, 1)) == [Answer::Placed { count: 1 }]
+    };
+
+    let with_artifact: fn(&mut TaskSpec) = |task| {
+        task.files.has_directory = true;
+        task.files.artifacts.push("out".into());
+    };
+    for change in [with_artifact, |task| task.container.rootfs = "/srv/root".into()] {
+        assert!(placed(level::HIGHEST, change));
+        assert!(!placed(level::PREVIOUS, change), "the previous release refuses that");
+    }
+    assert!(!placed(level::HIGHEST, |task| {
+        task.files.has_directory = true;
+        task.files.uploads.push(Upload {
+            path: "data".into(),
+            tree: Some([1; 32]),
+            attributes: None,
+        });
+    }));
 }

@@ -382,7 +382,7 @@ impl<'a> Candidates<'a> {
     pub(crate) fn can_prefetch_soon(&self, request: &Request<'_>) -> bool {
         let is_any_prefetching = || self.all().any(|(_, node)| node.is_prefetching());
         request.may_prefetch
-            && request.demand.allows_prefetch()
+            && request.demand.allows_prefetch(self.state.level())
             && *self.is_any_prefetching.get_or_init(is_any_prefetching)
             && self.all().any(|(slot, node)| {
                 node.is_prefetching()

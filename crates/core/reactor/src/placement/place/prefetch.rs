@@ -10,7 +10,7 @@ use crate::placement::request::Request;
 
 /// Chooses the node with the shortest backlog that accepts the requested elements for prefetching.
 pub(super) fn choose(candidates: &Candidates<'_>, request: &Request<'_>) -> Option<NodeChoice> {
-    if !request.may_prefetch || !request.demand.allows_prefetch() {
+    if !request.may_prefetch || !request.demand.allows_prefetch(candidates.state.level()) {
         return None;
     }
 
