@@ -22,6 +22,8 @@ pub fn limit_arenas() {
         libc::mallopt(libc::M_ARENA_MAX, ARENAS_MAX);
         libc::mallopt(libc::M_MMAP_THRESHOLD, MAPPED_BYTES_MIN);
         libc::mallopt(libc::M_TRIM_THRESHOLD, 2 * MAPPED_BYTES_MIN);
+        // No "fast bins": each larger allocation would merge all their blocks first, which slows down lists of runs.
+        libc::mallopt(libc::M_MXFAST, 0);
     }
 }
 
