@@ -13,6 +13,7 @@ mod removal;
 
 use std::fs::{self, File};
 use std::io;
+use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -121,11 +122,22 @@ impl Store {
 
     /// Marks content as needed. Returns whether it is there.
     pub fn touch(&self, hash: &Hash) -> bool {
+        self.touch_at(CWD, &self.path_of(hash), hash)
+    }
+
+    /// The same for much content, with one lookup of the directory. Returns whether each is there.
+    fn touch_all(&self, hashes: &[Hash]) -> Result<Vec<bool>, Error> {
+        let dir = File::open(&self.path).map_err(|error| self.failed("read", error))?;
+        let touch = |hash: &Hash| self.touch_at(dir.as_fd(), hex::encode(hash).as_ref(), hash);
+        Ok(hashes.iter().map(touch).collect())
+    }
+
+    fn touch_at(&self, dir: BorrowedFd<'_>, path: &Path, hash: &Hash) -> bool {
         let now = Timespec { tv_sec: 0, tv_nsec: UTIME_NOW };
         let times = Timestamps { last_access: now, last_modification: now };
         let mut arrivals = self.arrivals();
         arrivals.confirm(hash);
-        utimensat(CWD, self.path_of(hash), &times, AtFlags::empty()).is_ok()
+        utimensat(dir, path, &times, AtFlags::empty()).is_ok()
     }
 
     /// Reads a chunk. One that is damaged is removed, so that it can be fetched again.

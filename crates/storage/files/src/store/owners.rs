@@ -88,8 +88,8 @@ impl Sink for OwnerSink<'_> {
             && store.bytes_by_owner().keys().any(|other| store.should_pass(other, owner));
 
         let mut missing = Vec::new();
-        for hash in hashes {
-            if !store.touch(hash) {
+        for (hash, is_there) in hashes.iter().zip(store.touch_all(hashes)?) {
+            if !is_there {
                 missing.push(*hash);
             } else if may_claim {
                 store.claim(hash, owner);
