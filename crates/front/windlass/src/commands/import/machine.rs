@@ -14,6 +14,7 @@ use crate::failure::Failure;
 use crate::listener::listener;
 
 /// A node whose process runs on this machine.
+#[derive(Debug)]
 pub(super) struct LocalNode {
     pub(super) name: String,
     uid: u32,

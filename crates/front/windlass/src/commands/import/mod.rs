@@ -8,6 +8,7 @@ mod register;
 mod report;
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use calendar::Zone;
 use clap_complete::ArgValueCandidates;
@@ -15,6 +16,7 @@ use client::failure::exit;
 use client::{Client, Target};
 use import::{Choices, Context, Cron, Flag, Import, UnitFile, Verdict};
 use proto::api::{AppliedJob, ListSecretsRequest};
+use tokio::sync::OnceCell;
 use tonic::Code;
 use users::{Key, User};
 
@@ -166,6 +168,9 @@ struct CommonArgs {
     /// Print JSON
     #[arg(long)]
     json: bool,
+    /// Finding it takes longer than all else, so the files of a directory share it.
+    #[arg(skip)]
+    local_node: Arc<OnceCell<Option<LocalNode>>>,
 }
 
 pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
@@ -409,8 +414,8 @@ impl CommonArgs {
         }
 
         let client = Client::connect(target).await?;
-        let local = LocalNode::find(&client).await?;
-        let Some(node) = self.on.clone().or_else(|| Some(local.as_ref()?.name.clone())) else {
+        let local = self.local_node.get_or_try_init(|| LocalNode::find(&client)).await?.as_ref();
+        let Some(node) = self.on.clone().or_else(|| Some(local?.name.clone())) else {
             let addr = &client.addr;
             let message = format!(
                 "the node at {addr} is not on this machine, to which the jobs belong; nothing is registered"
