@@ -1,4 +1,4 @@
-//! What users of cron, Airflow, Argo, GitHub Actions and Slurm type, and what Windlass calls it.
+//! What users of cron, Airflow, Argo, GitHub Actions, GNU parallel and Slurm type, and what Windlass calls it.
 //!
 //! The closest spelling of such a word is often something else: `timeout` for `timezone`. So errors
 //! about an unknown word ask this table first. The words are only answered, never accepted, so that

@@ -26,7 +26,7 @@ pub(crate) const TABLE: &[Row] = &[
     ]),
     ("tags tag annotations comment", &[
         (Field, "a job has `labels: {team: data}`"),
-        (Flag, "`--constraint KEY=VALUE` chooses nodes by their labels, and `--label KEY=VALUE` labels the run"),
+        (Flag, "`--constraint KEY=VALUE` chooses nodes by their labels, and `--label KEY=VALUE` labels the run; lines of output are tagged with their element anyway"),
     ]),
     ("image docker docker_image",
         &[(Field, "a task has a `container: {image: alpine}`")]),
@@ -81,12 +81,14 @@ pub(crate) const TABLE: &[Row] = &[
         &[(Field, "a task keeps files with `artifacts: [out]`; a value that it writes to `$WINDLASS_RESULT` is `${tasks.NAME.result}` for those that need it")]),
     ("upload uploads checkout",
         &[(Field, "a job or a task uploads files with `files: [src]`")]),
-    ("files include",
+    ("files include transferfile tf basefile bf",
         &[(Flag, "`--upload PATH` uploads a file or directory for the task")]),
-    ("artifact artifacts outputs download",
+    ("artifact artifacts outputs download return",
         &[(Flag, "`--get PATH` fetches files when the task has ended")]),
     ("out log stdout stderr",
         &[(Flag, "output is stored, and `windlass logs ID` shows it; `--output FILE` also writes it to a file")]),
+    ("results",
+        &[(Flag, "output and results are stored: `windlass logs ID` shows the one, and `windlass results ID` the other")]),
     ("manual confirm gate suspend",
         &[(Field, "a task waits for a person with `approval: true`")]),
     // Many at once.
@@ -99,6 +101,16 @@ pub(crate) const TABLE: &[Row] = &[
         (Flag, "`--matrix NAME=A,B`, once for each name, runs all combinations"),
         (Command, "`windlass run --matrix NAME=A,B -- COMMAND {NAME}` runs all combinations"),
     ]),
+    ("a arg_file",
+        &[(Flag, "`--each-line FILE` runs one element per line")]),
+    ("trc transfer",
+        &[(Flag, "`--each-file` sends each file to a node, and fetches what its command has written; `windlass help files` has an example")]),
+    ("progress bar eta",
+        &[(Flag, "`run` shows its progress on a terminal anyway, and `windlass status ID` shows it anywhere")]),
+    ("joblog",
+        &[(Flag, "`windlass results ID --csv` lists each element with its state and its time")]),
+    ("resume resume_failed retry_failed",
+        &[(Flag, "`windlass rerun --failed ID` repeats what has not succeeded")]),
     ("csv rows colsep",
         &[(Flag, "`--each-row FILE.csv` runs one element per row")]),
     ("task tasks target",
@@ -111,18 +123,18 @@ pub(crate) const TABLE: &[Row] = &[
         &[(Field, "a job has `max_parallel: 4`, and an array its own limit: `array: 1-100%4`")]),
     ("max_parallel parallelism concurrency jobs throttle",
         &[(Flag, "`--parallel N` runs at most N elements at once")]),
-    ("fail_fast", &[
+    ("fail_fast halt halt_on_error", &[
         (Field, "an array ends at its first failure with `max_failed: 0`"),
         (Flag, "`--max-failed 0` ends an array at its first failure"),
     ]),
     // Resources and nodes.
-    ("nodefilters runs_on node_selector partition queue affinity tolerations", &[
+    ("nodefilters runs_on node_selector p partition queue affinity tolerations", &[
         (Field, "a task chooses nodes by their labels: `nodes: {constraints: [gpu=a100]}`"),
         (Flag, "`--constraint KEY=VALUE` chooses nodes by their labels"),
     ]),
     ("constraint constraints",
         &[(Field, "a task has `nodes: {constraints: [gpu=a100]}`")]),
-    ("nodelist node_name host hosts", &[
+    ("nodelist node_name host hosts S sshlogin sshloginfile slf", &[
         (Field, "a task has `nodes: {names: [alpha]}`"),
         (Flag, "`--on NODE` chooses a node by its name"),
     ]),
@@ -336,10 +348,10 @@ pub(crate) const TABLE: &[Row] = &[
         &[(Command, "`windlass hold ID`, `release ID` and `priority N ID` change runs that wait")]),
     ("drain cordon",
         &[(Command, "`windlass node drain NAME` takes a node out of service")]),
-    ("download cp",
-        &[(Command, "`windlass artifact get ID` downloads the files that a run has left")]),
+    ("download cp scp rsync",
+        &[(Command, "`windlass artifact get ID` downloads the files that a run has left, and `windlass run --upload PATH` sends files along")]),
     ("ssh shell",
-        &[(Command, "`windlass exec ID` opens a shell in a running task")]),
+        &[(Command, "`windlass exec ID` opens a shell in a running task, and `windlass run -it --on NODE -- bash` one on a node")]),
     ("dashboard web webserver",
         &[(Command, "`windlass ui` prints a link to the dashboard")]),
     // Placeholders, by the name before their first dot.

@@ -33,6 +33,11 @@ pub(crate) fn by_meaning(
     }
 
     let is_flag = unknown.starts_with('-');
+    if !is_flag && path == ["results"] {
+        let hint = "ask for each with `windlass results ID --csv`; the dashboard compares two runs";
+        return Some(Failure::usage("`results` shows one run").hint(hint));
+    }
+
     let kind = if is_flag { "flag" } else { "command" };
     let synonym =
         if is_flag { flag_hint(&path, unknown) } else { command_hint(command, &path, unknown) };
@@ -117,6 +122,11 @@ mod tests {
             ("run -d --mem 4G -- x", "--memory"),
             ("run --tag role=web -- x", "--constraint"),
             ("run -f -- x", "follows by default"),
+            ("run --progress -- x", "windlass status ID"),
+            ("run -S alpha -- x", "--on NODE"),
+            ("run --trc {}.out -- x", "--each-file"),
+            ("run --halt now,fail=1 -- x", "--max-failed"),
+            ("results 1 2", "for each"),
             ("job delete x", "windlass job rm"),
             ("secret create x", "windlass secret set"),
             ("apply --dry-run x", "windlass plan"),

@@ -43,6 +43,19 @@ fn a_missing_separator_is_suggested() {
 }
 
 #[test]
+fn a_range_that_the_shell_has_expanded_is_joined() {
+    let no_node = NoNode(Home::new());
+    for flags in
+        ["--matrix seed=1 seed=2 seed=3", "--matrix=seed=1 --matrix=seed=2 --matrix=seed=3"]
+    {
+        let line = format!("run {flags} -- echo {{seed}}");
+        let refused = no_node.windlass(&Vec::from_iter(line.split(' ')));
+        assert_eq!(refused.0.status.code(), Some(2), "{refused}");
+        assert!(refused.to_string().contains("seed=1,2,3"), "{refused}");
+    }
+}
+
+#[test]
 fn commands_of_other_programs_are_translated() {
     let no_node = NoNode(Home::new());
     check!(no_node, ["submit", "--", "make"], @r"

@@ -248,6 +248,7 @@ fn mistake(name: &str, values: &[String]) -> Option<String> {
     let last = values.last()?;
     let number = |text: &str| text.parse::<u32>().ok();
     let range = first
+        .trim_matches(['{', '}'])
         .split_once("..")
         .or(first.split_once('-'))
         .and_then(|(from, to)| number(from).zip(number(to)));
@@ -281,7 +282,9 @@ mod tests {
 
     #[test]
     fn other_ways_to_write_values_are_refused() {
-        for text in ["a=1-5", "a=1..5", "a=1 2", "a=[1,2]", "a=1,b=2", "a=1,", "a=", "a=1,,2"] {
+        for text in
+            ["a=1-5", "a=1..5", "a={1..5}", "a=1 2", "a=[1,2]", "a=1,b=2", "a=1,", "a=", "a=1,,2"]
+        {
             assert!(matrix(text).is_err(), "{text}");
         }
         for text in ["a=1", "a=1e-5", "a=New York", "a=[1],[2]", "a=b=1,b=2", "a=x,--y=1"] {

@@ -47,8 +47,11 @@ const OF_FILE: [&str; 11] = [
 /// The error for a `run` without `--` that has a command, or a flag that only applies to one.
 pub(crate) fn check(words: &[OsString], line: impl Fn() -> Command) -> Option<Failure> {
     let has = |wanted: &str| words.iter().skip(1).any(|word| word == wanted);
-    if !has("run") || has("--") || has("--help") || has("-h") {
+    if !has("run") || has("--help") || has("-h") {
         return None;
+    }
+    if has("--") {
+        return expanded_matrix(words);
     }
 
     let words: Vec<&str> = words.iter().skip(1).map(|word| word.to_str()).collect::<Option<_>>()?;
@@ -89,6 +92,26 @@ pub(crate) fn check(words: &[OsString], line: impl Fn() -> Command) -> Option<Fa
     let message =
         format!("`{name}` would be a registered job, and `--{other}` only applies to commands");
     Some(Failure { message, ..no_job(before, command) })
+}
+
+/// The error for `--matrix seed={1..3}`, of which the shell has made a word for each value.
+fn expanded_matrix(words: &[OsString]) -> Option<Failure> {
+    let words = words.iter().map_while(|word| word.to_str());
+    let words: Vec<&str> = words.take_while(|word| *word != "--").collect();
+    let at_flag = |(at, word): (usize, &&str)| {
+        let (flag, given) = match *word {
+            "--matrix" => ("", &words[at + 1..]),
+            _ => ("--matrix=", &words[at..]),
+        };
+        let (name, _) = given.first()?.strip_prefix(flag)?.split_once('=')?;
+        let start = format!("{flag}{name}=");
+        let values: Vec<&str> = given.iter().map_while(|word| word.strip_prefix(&start)).collect();
+        (values.len() > 1).then(|| (name, values.join(",")))
+    };
+    let (name, values) = words.iter().enumerate().find_map(at_flag)?;
+    let line = shell_line(["--matrix", &format!("{name}={values}")]);
+    let failure = Failure::usage(format!("--matrix: `{name}` is given several times"));
+    Some(failure.hint(format!("commas separate values: {line}")))
 }
 
 /// The error for `run JOB --parm …`, where the job may well be registered.
