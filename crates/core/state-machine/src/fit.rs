@@ -239,7 +239,10 @@ impl<'a> Demand<'a> {
 
     /// Whether elements may be placed on a node that has no room yet, and wait there.
     pub fn allows_prefetch(&self, level: u32) -> bool {
-        let allow = self.requirements.is_none_or(|required| required.allow_prefetch(level));
+        let allow = self.requirements.is_none_or(|required| {
+            required.allow_prefetch()
+                && (!required.has_own_files || level >= model::level::PREFETCH_WITHOUT_UPLOADS)
+        });
         allow && self.placement.allows_prefetch()
     }
 }

@@ -46,7 +46,6 @@ use std::sync::Arc;
 
 use crate::controllers::Controllers;
 use crate::counted::Counted;
-use crate::level;
 use crate::rare::{Rare, shared_default};
 use crate::resources::Resources;
 use crate::state::TaskState;
@@ -427,7 +426,7 @@ impl TaskSpec {
             has_files: self.process.stdin.is_some()
                 || self.needs_common_files()
                 || self.checkpoint.is_some(),
-            prefetch_level: if self.has_own_files() { level::PREFETCH_WITHOUT_UPLOADS } else { 0 },
+            has_own_files: self.has_own_files(),
             enforced: if self.limits.is_required {
                 self.limits.controllers()
             } else {

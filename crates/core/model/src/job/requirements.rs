@@ -50,8 +50,8 @@ pub struct Requirements {
     /// Whether it reads a file from standard input, or has an image, checkpoints, or a directory with more
     /// than the files of one element.
     pub has_files: bool,
-    /// The level of the cluster from which it may be prefetched.
-    pub prefetch_level: u32,
+    /// Whether its attempts have a directory or a container of their own, however little is in it.
+    pub has_own_files: bool,
     /// The limits that the node has to enforce.
     pub enforced: Controllers,
     /// Whether it is the node's container engine that has to enforce them.
@@ -62,9 +62,8 @@ impl Requirements {
     /// Whether its elements may wait on a node for free CPUs and memory. Counted resources
     /// and locks are taken when an element is placed, and files would take up the node's memory or
     /// disk. A drained node takes nothing in advance.
-    pub fn allow_prefetch(&self, level: u32) -> bool {
-        level >= self.prefetch_level
-            && self.counted.is_empty()
+    pub fn allow_prefetch(&self) -> bool {
+        self.counted.is_empty()
             && self.locks.is_empty()
             && !self.has_files
             && !self.nodes.allow_drained
