@@ -12,7 +12,7 @@ use super::table::Row;
 use crate::proc;
 
 const ELEMENTS: u64 = 100_000;
-const SECONDS_MAX: f64 = 2.0;
+const SECONDS_MAX: f64 = 0.3;
 const MIB_MAX: f64 = 100.0;
 /// The pace to reach, relative to an array.
 const PACE_MIN: f64 = 0.9;

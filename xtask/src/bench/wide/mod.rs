@@ -1,7 +1,7 @@
 //! Many operations on three nodes, each beside a baseline: those on many runs, files, lines, connections and calls.
 //!
-//! The rows are sorted by how far they are from their targets, the worst first. The operations are timed by a Python
-//! script, because some of them exist only in that client.
+//! The rows are sorted by how far they are from their targets, the worst first. The operations are timed by Python
+//! scripts, because some of them exist only in that client.
 
 use std::fs;
 use std::process::{Command, Stdio};
@@ -14,21 +14,29 @@ use super::pairs;
 use super::table::Row;
 use crate::{tools, workspace};
 
-const MEASURE: &str = "xtask/src/bench/wide/measure.py";
+/// Each gets a new cluster.
+const SCRIPTS: [&str; 2] = ["xtask/src/bench/wide/baselines.py", "xtask/src/bench/wide/growth.py"];
 /// Some operations take a minute with their preparation.
 const ROUNDS_MAX: usize = 3;
 
 pub(super) fn rows(harness: &Harness) -> Result<Vec<Row>> {
     tools::install(&["busybox", "rsync", "target/python/package"])?;
+    let printed = SCRIPTS.iter().map(|script| measure(harness, script));
+    worst_first(harness, &printed.collect::<Result<String>>()?)
+}
+
+/// Runs a script, and returns what it has printed.
+fn measure(harness: &Harness, script: &str) -> Result<String> {
     let root = workspace::root();
     let home = harness.directory.join("wide");
     fs::create_dir_all(&home).with_context(|| format!("making {}", home.display()))?;
     let nodes = harness.cluster("wide", &[])?;
 
     let mut python = Command::new(workspace::target_directory()?.join("python/package/bin/python"));
-    python.arg(root.join(MEASURE));
+    python.arg("-B").arg(root.join(script));
     python.args([harness.pairs.min(ROUNDS_MAX).to_string(), harness.scale.to_string()]);
     python.env_clear().env("PATH", format!("{}:/usr/bin:/bin", harness.directory.display()));
+    python.env("LOAD", &harness.programs.load);
     python.env("HOME", &home).env("PYTHONPATH", root.join("clients/python/src"));
     python
         .env("WINDLASS_NODE", nodes[0].api())
@@ -39,10 +47,10 @@ pub(super) fn rows(harness: &Harness) -> Result<Vec<Row>> {
 
     nodes.into_iter().rev().try_for_each(|node| harness.end(node))?;
     fs::remove_dir_all(&home).with_context(|| format!("removing {}", home.display()))?;
-    worst_first(harness, &String::from_utf8_lossy(&done.stdout))
+    Ok(String::from_utf8_lossy(&done.stdout).into_owned())
 }
 
-/// A row for each line that the script has printed. Those that failed come first.
+/// A row for each line that the scripts have printed. Those that failed come first.
 fn worst_first(harness: &Harness, printed: &str) -> Result<Vec<Row>> {
     let mut rows = printed.lines().map(|line| row(harness, line)).collect::<Result<Vec<_>>>()?;
     rows.sort_by(|(share, _), (other_share, _)| share.total_cmp(other_share));
@@ -86,6 +94,6 @@ mod tests {
             seen,
             [failed, ("missed", Some(4.0), Some(false)), ("met", Some(0.5), Some(true))]
         );
-        assert!(workspace::root().join(MEASURE).is_file());
+        assert!(SCRIPTS.iter().all(|script| workspace::root().join(script).is_file()));
     }
 }

@@ -1,30 +1,19 @@
-"""measure.py ROUNDS SCALE: times operations of Windlass and their baselines, in turn.
-
-It prints a line of JSON for each: the seconds of each round for both, and the pace to reach, which is the
-baseline's time divided by that of Windlass. `windlass` is in the path, and WINDLASS_NODE names `wide-1`.
-"""
+"""Times operations of Windlass and what one would use instead, in turn."""
 
 import contextlib
-import json
 import os
 import shutil
 import socket
 import subprocess
 import sys
 import threading
-import time
-from collections.abc import Callable
 from concurrent.futures import ProcessPoolExecutor
 from pathlib import Path
 
 import joblib
 import numpy
 import windlass
-
-ROUNDS, SCALE = int(sys.argv[1]), float(sys.argv[2])
-#: A node that the client does not call.
-OTHER_NODE = "wide-2"
-PATIENCE_SECONDS = 60
+from timing import OTHER_NODE, PATIENCE_SECONDS, ROUNDS, Step, compare, measure_all, scaled, sh, until
 
 ECHO = """
 import socket
@@ -35,52 +24,14 @@ while True:
         connection.sendall(connection.recv(1))
 """
 
-Step = Callable[[], object]
-
-
-def scaled(count: int) -> int:
-    return max(2, int(count * SCALE))
-
-
-def sh(line: str) -> str:
-    done = subprocess.run(line, shell=True, stdin=subprocess.DEVNULL, capture_output=True, text=True)
-    if done.returncode:
-        raise RuntimeError(f"`{line[:100]}` has failed: {done.stderr[-300:]}")
-    return done.stdout.strip()
-
-
-def until(what: str, look: Callable[[], object]) -> object:
-    deadline = time.monotonic() + PATIENCE_SECONDS
-    while not (found := look()):
-        if time.monotonic() > deadline:
-            raise TimeoutError(f"gave up waiting for {what}")
-        time.sleep(0.05)
-    return found
-
-
-def compare(
-    work: str, ours: Step | str, baseline: str, theirs: Step | str, pace_min: float, before: str = ""
-) -> None:
-    """Each round runs `before`, and then times the baseline first. A text is a line for the shell."""
-    seconds: list[list[float]] = [[], []]
-    for _ in range(ROUNDS):
-        sh(before)
-        for step, times in (theirs, seconds[1]), (ours, seconds[0]):
-            begun = time.perf_counter()
-            if isinstance(step, str):
-                sh(f"({step}) > /dev/null")
-            else:
-                step()
-            times.append(time.perf_counter() - begun)
-    print(json.dumps({"work": work, "baseline": baseline, "pace_min": pace_min, "seconds": seconds}))
-
 
 def many_runs() -> None:
     count = scaled(20_000)
     sh("windlass slurm link slurm")
-    submit = f"seq {count} | xargs -P 4 -I N slurm/sbatch -Q -H -J held --wrap true"
-    compare(f"`scancel` of {count} jobs", "slurm/scancel -n held", "submitting them", submit, 10)
-    assert not sh("slurm/squeue -h -n held"), "jobs are left"
+    # No node has this runner, so the jobs wait.
+    submit = f"{os.environ['LOAD']} submit --runner noop --clients 16 --jobs {count}"
+    compare(f"`scancel` of {count} jobs", "slurm/scancel -t PENDING", "submitting them", submit, 10)
+    assert not sh("slurm/squeue -h"), "jobs are left"
 
 
 def last_lines() -> None:
@@ -251,7 +202,7 @@ def shared_argument() -> None:
 
 
 if __name__ == "__main__":
-    for measure in [
+    measure_all(
         many_runs,
         last_lines,
         lines_of_array,
@@ -264,11 +215,4 @@ if __name__ == "__main__":
         map_with_arguments,
         small_calls,
         shared_argument,
-    ]:
-        print(f"  {measure.__name__}", file=sys.stderr)
-        # A failure must not cost the results of the others.
-        try:
-            measure()
-        except Exception as error:
-            print(json.dumps({"work": measure.__name__, "error": f"{type(error).__name__}: {error}"}))
-        sys.stdout.flush()
+    )
