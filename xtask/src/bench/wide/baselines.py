@@ -1,6 +1,7 @@
 """Times operations of Windlass and what one would use instead, in turn."""
 
 import contextlib
+import json
 import os
 import shutil
 import socket
@@ -28,10 +29,16 @@ while True:
 def many_runs() -> None:
     count = scaled(20_000)
     sh("windlass slurm link slurm")
-    # No node has this runner, so the jobs wait.
-    submit = f"{os.environ['LOAD']} submit --runner noop --clients 16 --jobs {count}"
-    compare(f"`scancel` of {count} jobs", "slurm/scancel -t PENDING", "submitting them", submit, 10)
-    assert not sh("slurm/squeue -h"), "jobs are left"
+    # These take all CPUs, so that the jobs wait.
+    first = sh(f"windlass run -d --priority 100 --array 1-3 --cpus {os.cpu_count()} -- sleep 1000")
+    try:
+        until("full nodes", lambda: len(sh("slurm/squeue -h -t RUNNING").splitlines()) == 3)
+        submit = f"{os.environ['LOAD']} submit --clients 16 --jobs {count}"
+        compare(f"`scancel` of {count} jobs", "slurm/scancel -u load", "submitting them", submit, 10)
+        assert not sh("slurm/squeue -h -u load"), "jobs are left"
+        assert not json.loads(sh("windlass ps --state succeeded --json"))["runs"], "jobs have run"
+    finally:
+        sh(f"windlass cancel {first}")
 
 
 def last_lines() -> None:
