@@ -1,5 +1,6 @@
 """Times operations at a usual size and at ten times that, which is to take at most ten times as long."""
 
+import itertools
 import json
 import os
 import urllib.request
@@ -68,21 +69,22 @@ def pipeline() -> None:
         # Another value each time, so that each job gets a new version.
         return f"windlass apply jobs-{size} --namespace of-{size} --env ROUND=$(date +%N)"
 
-    def days(first: int, count: int) -> str:
-        begin = date.today() - timedelta(first)
-        return f"{begin}..{begin + timedelta(count - 1)}"
+    def schedule(verb: str, size: int, days: int, flags: str) -> Step:
+        # Each round takes days that no earlier one has had.
+        ends = (date.today() - timedelta(ago) for ago in itertools.count(2, days))
+
+        def call() -> None:
+            end = next(ends)
+            period = f"{end - timedelta(days - 1)}..{end}"
+            sh(f"windlass schedule {verb} of-{size}/job-0 --period {period} --downstream {flags}")
+
+        return call
 
     grow("`apply --namespace` of {} jobs", 30, register)
-    grow(
-        "`schedule mark --downstream` of a week in {} jobs",
-        30,
-        lambda size: f"windlass schedule mark of-{size}/job-0 --period {days(9, 7)} --downstream --reason test",
-    )
-    grow(
-        "`schedule backfill --downstream --dry-run` of a month in {} jobs",
-        30,
-        lambda size: f"windlass schedule backfill of-{size}/job-0 --period {days(60, 30)} --downstream --dry-run",
-    )
+    work = "`schedule backfill --downstream --dry-run` of a month in {} jobs"
+    grow(work, 30, lambda size: schedule("backfill", size, 30, "--dry-run"))
+    work = "`schedule mark --downstream` of a week in {} jobs"
+    grow(work, 30, lambda size: schedule("mark", size, 7, "--reason closed"))
     grow("`GET /v1/pipeline` of {} jobs", 30, lambda size: lambda: rest(f"pipeline?job=of-{size}/job-0"))
 
 
@@ -91,7 +93,8 @@ def crontab() -> None:
         Path(f"cron-{size}").mkdir()
         for number in range(size):
             Path(f"cron-{size}/of-{size}-{number}").write_text(f"0 3 1 1 * root /bin/echo {size} {number}\n")
-        return f"windlass import crontab --system --on wide-1 cron-{size}"
+        # Another prefix each time, so that all jobs are new.
+        return f"windlass import crontab --system --on wide-1 --prefix r$(date +%N) cron-{size}"
 
     grow("`import crontab` of a directory with {} files", 50, import_lines)
 

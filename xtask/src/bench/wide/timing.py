@@ -1,8 +1,8 @@
 """What the scripts of this benchmark share. Each is called with ROUNDS SCALE [NAME...].
 
-A script prints a line of JSON for each operation: the seconds of each round for it and for its baseline, and the
-pace to reach, which is the baseline's time divided by that of Windlass. `windlass` is in the path, and
-WINDLASS_NODE names `wide-1`. LOAD is the path of the load generator.
+A script prints a line of JSON for each operation: the seconds of each round for it and for its baseline,
+and the pace to reach, which is the baseline's time divided by that of Windlass. `windlass` is in the path,
+and WINDLASS_NODE names `wide-1`. LOAD is the path of the load generator.
 """
 
 import json
