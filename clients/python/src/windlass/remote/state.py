@@ -12,6 +12,16 @@ from collections.abc import Callable
 from typing import IO, Any
 
 
+class _Unpickler(pickle.Unpickler):
+    #: What wraps a function of cloudpickle, by its name.
+    replacements: dict[str, Callable[[Any], Any]]
+
+    def find_class(self, module: str, name: str) -> Any:
+        found = super().find_class(module, name)
+        is_replaced = module.startswith("cloudpickle") and name in self.replacements
+        return self.replacements[name](found) if is_replaced else found
+
+
 class Globals:
     def __init__(self) -> None:
         self._of_module: dict[str, dict[str, Any]] = {}
@@ -20,16 +30,11 @@ class Globals:
 
     def loader(self, file: IO[bytes]) -> Callable[[], Any]:
         """Returns what loads one pickle after the other."""
-        replacements = {"_make_function": self._make, "_function_setstate": self._fill}
-
-        class Unpickler(pickle.Unpickler):
-            def find_class(self, module: str, name: str) -> Any:
-                found = super().find_class(module, name)
-                is_replaced = module.startswith("cloudpickle") and name in replacements
-                return replacements[name](found) if is_replaced else found
-
-        is_plain = self._kept == {}
-        return (pickle.Unpickler if is_plain else Unpickler)(file).load
+        if self._kept == {}:
+            return pickle.Unpickler(file).load
+        unpickler = _Unpickler(file)
+        unpickler.replacements = {"_make_function": self._make, "_function_setstate": self._fill}
+        return unpickler.load
 
     def keep(self) -> None:
         """Notes that the initializer has returned."""
