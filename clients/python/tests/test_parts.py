@@ -23,7 +23,7 @@ from windlass.joblib_backend import _Backend
 from windlass.memmaps import Memmaps
 from windlass.remote import serve, wire
 from windlass.remote.state import Globals
-from windlass.runner import Call
+from windlass.runner import Chunk
 from windlass.warm.faults import Faults
 from windlass.warm.pieces import Piece, Pieces
 from windlass.warm.worker import Worker
@@ -209,19 +209,19 @@ def test_dask_stores_only_into_a_target_that_is_no_copy():
     assert numpy.load("2.npy").tolist() == [1, 1]
 
 
-def pickled(chunk: list[Call]) -> list[bytes]:
+def pickled(chunk: Chunk) -> list[bytes]:
     parts = Pieces().pickle(max, chunk, copies.Pickler)
     return [part.data if isinstance(part, Piece) else part for part in parts]
 
 
 def test_a_long_chunk_takes_no_more_pickles_than_a_short_one() -> None:
     def pickles(calls: int) -> int:
-        chunk: list[Call] = [((number, "x"), {"key": [number]}) for number in range(calls)]
+        chunk: Chunk = [(number, [number]) for number in range(calls)], {"key": "x"}
         with mock.patch.object(copies.Pickler, "dump", autospec=True) as dump:
             dump.side_effect = pickle.Pickler.dump
             parts = pickled(chunk)
         _, loaded = serve._load(wire.CALL, 0, parts, Globals())
-        assert [(tuple(args), kwargs) for args, kwargs in loaded] == chunk
+        assert loaded == chunk
         return dump.call_count
 
     assert pickles(20_000) == pickles(2)
@@ -229,12 +229,12 @@ def test_a_long_chunk_takes_no_more_pickles_than_a_short_one() -> None:
 
 def test_a_worker_copies_a_large_argument_once() -> None:
     data = os.urandom(10_000_000)
-    parts = pickled([((data,), {})])
+    parts = pickled(([(data,)], {}))
     tracemalloc.start()
     try:
-        _, [(args, _)] = serve._load(wire.CALL, 0, parts, Globals())
+        _, ([args], _) = serve._load(wire.CALL, 0, parts, Globals())
         _, peak = tracemalloc.get_traced_memory()
     finally:
         tracemalloc.stop()
-    assert args == [data]
+    assert args == (data,)
     assert peak < 1.5 * len(data)

@@ -19,7 +19,7 @@ from .client import Client
 from .future import Future
 from .options import check
 from .progress import Progress
-from .runner import LABEL, Call, Runner, Setup
+from .runner import LABEL, Chunk, Runner, Setup
 from .runs import Runs
 from .target import StrPath
 from .warm.pool import Pool
@@ -96,7 +96,7 @@ class Executor(concurrent.futures.Executor):
     def submit(self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
         """Calls a function."""
         dask_shuffle.refuse_disk(fn, args)
-        return self._runner.submit(fn, [[(args, kwargs)]], is_map=False)[0]
+        return self._runner.submit(fn, [([args], kwargs)], is_map=False)[0]
 
     def map(
         self,
@@ -111,8 +111,10 @@ class Executor(concurrent.futures.Executor):
         """
         if chunksize < 1:
             raise ValueError("chunksize must be at least 1")
-        calls: Iterator[Call] = zip(zip(*iterables, strict=False), itertools.repeat({}))
-        chunks = list(iter(lambda: list(itertools.islice(calls, chunksize)), []))
+        calls = zip(*iterables, strict=False)
+        chunks: list[Chunk] = []
+        while arguments := list(itertools.islice(calls, chunksize)):
+            chunks.append((arguments, {}))
         if not chunks:
             return iter(())
 

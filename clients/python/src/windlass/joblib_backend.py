@@ -15,7 +15,7 @@ from . import copies, joblib_calls
 from .bundle import Upload
 from .errors import WindlassError
 from .memmaps import Memmaps
-from .runner import Call, Runner
+from .runner import Chunk, Runner
 
 
 def configure(
@@ -77,7 +77,7 @@ class _Backend(AutoBatchingMixin, ParallelBackendBase):  # type: ignore[misc]
             nested = self.get_nested_backend()
             batches = [BatchedCalls([item], nested) for item in func.items]
         memmaps = Memmaps()
-        chunk: list[Call] = [((batch, memmaps.tracked, initializer), {}) for batch in batches]
+        chunk: Chunk = [(batch, memmaps.tracked, initializer) for batch in batches], {}
 
         future: concurrent.futures.Future[Any]
         try:

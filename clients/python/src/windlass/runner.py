@@ -14,7 +14,8 @@ LABEL = "python-executor"
 #: Marks the runs that are warm workers.
 WORKER_LABEL = "python-worker"
 
-Call = tuple[tuple[Any, ...], Mapping[str, Any]]
+#: The positional arguments of each call, and the keyword arguments that all of them get.
+Chunk = tuple[list[tuple[Any, ...]], Mapping[str, Any]]
 #: Takes a file and a protocol.
 MakePickler = Callable[[Any, int], Pickler]
 
@@ -40,7 +41,7 @@ class Runner(Protocol):
     def submit(
         self,
         fn: Callable[..., Any],
-        chunks: list[list[Call]],
+        chunks: list[Chunk],
         is_map: bool,
         pickler: MakePickler = Pickler,
         pinned: Upload | None = None,

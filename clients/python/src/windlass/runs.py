@@ -12,7 +12,7 @@ from .copies import Pickler
 from .errors import WindlassError
 from .future import Future
 from .remote import calling, once
-from .runner import LABEL, WORKER_LABEL, Call, MakePickler, Setup
+from .runner import LABEL, WORKER_LABEL, Chunk, MakePickler, Setup
 from .transport import Transport
 from .upload import upload, upload_items
 from .watcher import Watcher
@@ -35,7 +35,7 @@ class Runs:
     def submit(
         self,
         fn: Callable[..., Any],
-        chunks: list[list[Call]],
+        chunks: list[Chunk],
         is_map: bool,
         pickler: MakePickler = Pickler,
         pinned: Upload | None = None,

@@ -37,7 +37,7 @@ def make(
         yield {"version": VERSION}, b"", False
         return
     try:
-        function, chunk = load()
+        function, (arguments, kwargs) = load()
     except ImportError as error:
         yield {"missing": str(error)}, b"", False
         return
@@ -45,21 +45,21 @@ def make(
         yield {"unread": f"{type(error).__name__}: {error}"}, b"", False
         return
 
-    groups = [[call] for call in chunk] if one_by_one else [chunk]
+    groups = [[args] for args in arguments] if one_by_one else [arguments]
     for group in groups:
-        head, data = _call(function, group, masks or Masks())
+        head, data = _call(function, group, kwargs, masks)
         has_more = not head and group is not groups[-1]
         yield head, data, has_more
         if not has_more:
             return
 
 
-def _call(function: Any, chunk: Any, masks: Masks) -> tuple[dict[str, Any], bytes]:
+def _call(function: Any, arguments: Any, kwargs: Any, masks: Masks | None) -> tuple[dict[str, Any], bytes]:
     import cloudpickle
 
     head, values, raised = {}, [], b""
     try:
-        for args, kwargs in chunk:
+        for args in arguments:
             values.append(function(*args, **kwargs))
     except BaseException as error:
         head["raised"] = traceback.format_exc()
@@ -67,7 +67,7 @@ def _call(function: Any, chunk: Any, masks: Masks) -> tuple[dict[str, Any], byte
             # Libraries often wrap the error in one with advice, which names no module.
             head["module"] = error.name or str(getattr(error.__context__, "name", None) or "")
         with contextlib.suppress(Exception):
-            raised = masks.in_pickle(cloudpickle.dumps(error))
+            raised = (masks or Masks()).in_pickle(cloudpickle.dumps(error))
     try:
         return head, cloudpickle.dumps((values, raised))
     except BaseException as error:

@@ -179,12 +179,14 @@ class _Server:
 
 def _load(kind: int, done: int, parts: list[bytes], kept: Globals) -> tuple[Any, Any]:
     load = kept.loader(joined(parts))
-    function, (count, names) = load(), load()
-    first = [load() for _ in range(count)], {name: load() for name in names}
-    chunk = [first, *load()]
+    function, calls, count, names = load()
+    arguments = [tuple([load() for _ in range(count)])]
+    kwargs = {name: load() for name in names}
+    if calls > 1:
+        arguments += load()
     if kind == wire.INITIALIZE:
         function = functools.partial(_for_its_effect, function)
-    return function, chunk[done:]
+    return function, (arguments[done:], kwargs)
 
 
 def _for_its_effect(function: Any, *args: Any) -> None:

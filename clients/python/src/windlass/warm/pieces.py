@@ -11,7 +11,7 @@ import weakref
 from collections.abc import Callable
 from typing import Any
 
-from ..runner import Call, MakePickler
+from ..runner import Chunk, MakePickler
 
 LARGE_BYTES = 1 << 15
 #: How many bytes of a piece are looked at to find the one that it may be equal to.
@@ -35,18 +35,18 @@ class Pieces:
         self._numbers = itertools.count()
         self._known: weakref.WeakValueDictionary[tuple[int, bytes], Piece] = weakref.WeakValueDictionary()
 
-    def pickle(self, function: Callable[..., Any], chunk: list[Call], pickler: MakePickler) -> Parts:
+    def pickle(self, function: Callable[..., Any], chunk: Chunk, pickler: MakePickler) -> Parts:
         sink = _Sink(self)
         dump = pickler(sink, 5).dump
-        dump(function)
+        arguments, kwargs = chunk
+        dump((function, len(arguments), len(arguments[0]), list(kwargs)))
 
         # The arguments of the first call go one by one, so that the frames of one do not depend on the
         # length of those before it. What all calls share is among them.
-        args, kwargs = chunk[0]
-        dump((len(args), list(kwargs)))
-        for value in (*args, *kwargs.values()):
+        for value in (*arguments[0], *kwargs.values()):
             dump(value)
-        dump(chunk[1:])
+        if len(arguments) > 1:
+            dump(arguments[1:])
         return sink.finish()
 
     def find(self, data: bytes | memoryview) -> Piece:

@@ -21,7 +21,7 @@ from ..copies import Pickler
 from ..errors import CannotStart, InitializerFailed, NodeLost, ProcessDied, WindlassError
 from ..future import LOGGER, Future
 from ..remote import wire
-from ..runner import Call, MakePickler, Setup
+from ..runner import Chunk, MakePickler, Setup
 from .chunks import Tried, try_chunk
 from .faults import Faults
 from .pieces import Parts, Pieces
@@ -69,7 +69,7 @@ class Pool:
         self._setup = setup
         self._settings = settings
         self._pieces = Pieces()
-        self._initializer = self._pieces.pickle(settings.initializer, [(settings.initargs, {})], Pickler)
+        self._initializer = self._pieces.pickle(settings.initializer, ([settings.initargs], {}), Pickler)
         self._process = os.getpid()
         self._lock = threading.RLock()
         self._queue: collections.OrderedDict[_Waiting, None] = collections.OrderedDict()
@@ -92,7 +92,7 @@ class Pool:
     def submit(
         self,
         fn: Callable[..., Any],
-        chunks: list[list[Call]],
+        chunks: list[Chunk],
         is_map: bool,
         pickler: MakePickler = Pickler,
         pinned: Upload | None = None,
