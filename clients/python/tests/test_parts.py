@@ -1,6 +1,9 @@
 """Decisions that need no node."""
 
 import contextlib
+import errno
+import gc
+import http.client
 import io
 import math
 import os
@@ -8,25 +11,35 @@ import pickle
 import sys
 import tracemalloc
 import types
+import weakref
+from collections.abc import Callable
 from pathlib import Path, PurePosixPath, PureWindowsPath
+from typing import Any, TypeVar
 from unittest import mock
 
 import dask.array
 import dask.local
 import numpy
 import pytest
+from joblib._memmapping_reducer import has_shareable_memory
 
 from windlass import WindlassError, copies, joblib_calls, jobs, paths, upload
 from windlass.bundle import Upload
 from windlass.excluded.select import Selector
 from windlass.joblib_backend import _Backend
 from windlass.memmaps import Memmaps
-from windlass.remote import serve, wire
+from windlass.remote import apart, calling, serve, wire
+from windlass.remote.buffers import Buffer
 from windlass.remote.state import Globals
 from windlass.runner import Chunk
+from windlass.transport import BROKEN, Tunnel
 from windlass.warm.faults import Faults
 from windlass.warm.pieces import Piece, Pieces
 from windlass.warm.worker import Worker
+
+T = TypeVar("T")
+
+LARGE_BYTES = 8_000_000
 
 
 @pytest.mark.parametrize(
@@ -209,9 +222,15 @@ def test_dask_stores_only_into_a_target_that_is_no_copy():
     assert numpy.load("2.npy").tolist() == [1, 1]
 
 
-def pickled(chunk: Chunk) -> list[bytes]:
-    parts = Pieces().pickle(max, chunk, copies.Pickler)
-    return [part.data if isinstance(part, Piece) else part for part in parts]
+def received(piece: Piece) -> bytes | Buffer:
+    return Buffer(io.BytesIO(piece.data), len(piece.data)) if piece.is_mutable else piece.data
+
+
+def pickled(chunk: Chunk) -> tuple[list[bytes], list[bytes | Buffer]]:
+    """The parts and the buffers of a request, as a worker holds them."""
+    call = Pieces().pickle(max, chunk, copies.Pickler)
+    parts = [part.data if isinstance(part, Piece) else part for part in call.parts]
+    return parts, [received(piece) for piece in call.buffers]
 
 
 def test_a_long_chunk_takes_no_more_pickles_than_a_short_one() -> None:
@@ -219,22 +238,107 @@ def test_a_long_chunk_takes_no_more_pickles_than_a_short_one() -> None:
         chunk: Chunk = [(number, [number]) for number in range(calls)], {"key": "x"}
         with mock.patch.object(copies.Pickler, "dump", autospec=True) as dump:
             dump.side_effect = pickle.Pickler.dump
-            parts = pickled(chunk)
-        _, loaded = serve._load(wire.CALL, 0, parts, Globals())
+            request = pickled(chunk)
+        _, loaded = serve._load(wire.CALL, 0, *request, Globals())
         assert loaded == chunk
         return dump.call_count
 
     assert pickles(20_000) == pickles(2)
 
 
-def test_a_worker_copies_a_large_argument_once() -> None:
-    data = os.urandom(10_000_000)
-    parts = pickled(([(data,)], {}))
+def allocated(work: Callable[[], T]) -> tuple[T, int]:
+    """Its result, and the most bytes that it has needed at once."""
     tracemalloc.start()
     try:
-        _, ([args], _) = serve._load(wire.CALL, 0, parts, Globals())
-        _, peak = tracemalloc.get_traced_memory()
+        return work(), tracemalloc.get_traced_memory()[1]
     finally:
         tracemalloc.stop()
-    assert args == (data,)
-    assert peak < 1.5 * len(data)
+
+
+def first_argument(parts: list[bytes], buffers: list[bytes | Buffer]) -> Any:
+    _, (arguments, _) = serve._load(wire.CALL, 0, parts, buffers, Globals())
+    return arguments[0][0]
+
+
+@pytest.mark.parametrize(
+    ("make", "copies_made"),
+    [
+        (lambda data: data, 0),
+        (lambda data: {"deep": numpy.frombuffer(bytearray(data))}, 0),
+        (lambda data: [data], 1),
+    ],
+    ids=["bytes", "array", "list"],
+)
+def test_a_worker_copies_a_large_argument_once_at_most(
+    make: Callable[[bytes], object], copies_made: int
+) -> None:
+    argument = make(os.urandom(LARGE_BYTES))
+    request = pickled(([(argument,)], {}))
+    loaded, peak = allocated(lambda: first_argument(*request))
+    assert pickle.dumps(loaded) == pickle.dumps(argument)
+    assert round(peak / LARGE_BYTES) == copies_made
+
+
+@pytest.mark.parametrize("lack", [None, "descriptors", "function", "size"])
+def test_each_call_has_its_own_copy_of_a_large_array(
+    monkeypatch: pytest.MonkeyPatch, lack: str | None
+) -> None:
+    monkeypatch.setattr("windlass.remote.buffers._OPEN", weakref.WeakSet())
+    if lack == "descriptors":
+        monkeypatch.setattr("windlass.remote.buffers.OPEN_MAX", 2)
+    if lack == "function":
+        monkeypatch.delattr(os, "memfd_create")
+    if lack == "size":
+        monkeypatch.setattr(os, "posix_fallocate", mock.Mock(side_effect=OSError(errno.EFBIG, "too large")))
+    gc.collect()
+    before = len(os.listdir("/proc/self/fd"))
+
+    array = numpy.arange(LARGE_BYTES // 8).reshape(1000, -1).T
+    request, kept = pickled(([(array,)], {})), []
+    for number in range(4):
+        kept.append(first_argument(*request))
+        assert (kept[-1] == array).all() and kept[-1].flags.f_contiguous
+        kept[-1][0, 0] = number + 1
+    assert [copy[0, 0] for copy in kept] == [1, 2, 3, 4]
+    assert len(os.listdir("/proc/self/fd")) - before == {None: 5, "descriptors": 2}.get(lack, 0)
+    del request, kept
+    assert len(os.listdir("/proc/self/fd")) == before
+
+
+def test_a_large_array_stays_read_only_and_is_no_memmap_to_joblib() -> None:
+    array = numpy.ones(LARGE_BYTES // 8)
+    assert not has_shareable_memory(first_argument(*pickled(([(array,)], {}))))
+    array.flags.writeable = False
+    assert not first_argument(*pickled(([(array,)], {}))).flags.writeable
+
+
+def test_an_answer_copies_only_a_large_result_that_can_change() -> None:
+    def answer(result: object) -> tuple[bytes, list[bytes]]:
+        results = apart.Results()
+        [(head, data, _)] = calling.make(
+            calling.VERSION, lambda: (lambda: result, ([()], {})), buffers=results
+        )
+        return data, results.take(head)
+
+    data, array = os.urandom(LARGE_BYTES), numpy.zeros(LARGE_BYTES // 8)
+    (_, [sent]), peak = allocated(lambda: answer(data))
+    assert sent is data and round(peak / LARGE_BYTES) == 0
+    (text, buffers), peak = allocated(lambda: answer(array))
+    array[:] = 1
+    [result], _ = pickle.loads(text, buffers=buffers)
+    assert not result.any() and round(peak / LARGE_BYTES) == 1
+
+
+def test_a_tunnel_reads_a_long_answer_into_its_place() -> None:
+    data = os.urandom(LARGE_BYTES)
+    chunks = [data[start : start + 50_000] for start in range(0, len(data), 50_000)]
+    body = b"".join(b"%x\r\n%b\r\n" % (len(chunk), chunk) for chunk in chunks)
+    stream = mock.Mock()
+    stream.makefile.return_value = io.BytesIO(b"HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n" + body)
+    response = http.client.HTTPResponse(stream)
+    response.begin()
+    tunnel = Tunnel(stream, response, contextlib.ExitStack())
+    read, peak = allocated(lambda: tunnel.read(len(data)))
+    assert read == data and round(peak / LARGE_BYTES) == 1
+    with pytest.raises(BROKEN):
+        wire.exactly(tunnel, 1)

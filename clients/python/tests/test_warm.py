@@ -31,7 +31,7 @@ from windlass import (
     TimedOut,
     WindlassError,
 )
-from windlass.remote import wire
+from windlass.remote import apart, wire
 from windlass.remote.serve import UNCONFIRMED_SECONDS
 from windlass.transport import Tunnel
 
@@ -313,6 +313,20 @@ def test_what_is_large_travels_once_for_each_worker_unless_it_changes(monkeypatc
         assert pool.submit(look, "", {"array": array}, words).result(60) == (6, 200_000)
         assert pool.submit(lambda one, other: one is other, words, words).result(60)
         assert (pool.submit(numpy.transpose, array.reshape(1000, -1).T).result(60).ravel() == array).all()
+
+
+@pytest.mark.parametrize("retries", [0, 1])
+def test_large_values_come_back_as_they_were(retries: int) -> None:
+    data, array = os.urandom(apart.BYTES_MIN), numpy.random.rand(1024, 1024).T
+    frozen = array + 1
+    frozen.flags.writeable = False
+    with Executor(1, retries=retries) as pool:
+        for chunksize in (1, 3):
+            values = [data, {"array": array, "frozen": frozen, "data": data}, bytearray(data)]
+            first, deep, last = pool.map(lambda value: value, values, chunksize=chunksize, timeout=60)
+            assert (type(first), type(last)) == (bytes, bytearray) and first == last == deep["data"] == data
+            assert (deep["array"] == array).all() and (deep["frozen"] == frozen).all()
+            assert deep["array"].flags.writeable and not deep["frozen"].flags.writeable
 
 
 @pytest.mark.parametrize(("chunksize", "retries"), [(1, 0), (10, 1)])

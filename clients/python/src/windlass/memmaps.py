@@ -25,8 +25,8 @@ class Memmaps:
         self.tracked: list[Any] = []
         self._columns: list[Any] = []
 
-    def pickler(self, file: Any, protocol: int) -> copies.Pickler:
-        return _Pickler(file, protocol, self)
+    def pickler(self, file: Any, protocol: int, buffer_callback: Any = None) -> copies.Pickler:
+        return _Pickler(file, protocol, buffer_callback, self)
 
     def reduce(self, array: Any) -> Any:
         first_number = len(self._columns)
@@ -48,8 +48,8 @@ class Memmaps:
 
 
 class _Pickler(copies.Pickler):
-    def __init__(self, file: Any, protocol: int, memmaps: Memmaps) -> None:
-        super().__init__(file, protocol)
+    def __init__(self, file: Any, protocol: int, buffer_callback: Any, memmaps: Memmaps) -> None:
+        super().__init__(file, protocol, buffer_callback)
         self._memmaps = memmaps
 
     def reducer_override(self, value: Any) -> Any:

@@ -2,7 +2,7 @@
 
 import json
 import weakref
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from . import notices, paths
@@ -115,7 +115,9 @@ def _summary(element: dict[str, Any]) -> str:
     return str(attempt.get("summary") or (element.get("because") or {}).get("reason") or element["state"])
 
 
-def decode(name: str, head: dict[str, Any], data: bytes, versions: Mapping[str, str]) -> Outcome:
+def decode(
+    name: str, head: dict[str, Any], data: bytes, versions: Mapping[str, str], buffers: Sequence[Any] = ()
+) -> Outcome:
     """Reads an answer of the process `name`, which has imported packages with these versions."""
 
     def failed(kind: type[TaskError], problem: str) -> Outcome:
@@ -133,7 +135,7 @@ def decode(name: str, head: dict[str, Any], data: bytes, versions: Mapping[str, 
 
     # Unpickling runs foreign code. Even its `SystemExit` must not end the thread that others wait for.
     try:
-        values, raised = paths.unpickle(data)
+        values, raised = paths.unpickle(data, buffers)
     except BaseException as error:
         return failed(CannotUnpickle, f"{name} returned a value that cannot be unpickled here: {error!r}")
     if "raised" not in head:

@@ -5,6 +5,7 @@ import os
 import pathlib
 import pickle
 import sys
+from collections.abc import Sequence
 from typing import Any
 
 import cloudpickle
@@ -64,8 +65,8 @@ class _UnpicklerOfWindows(pickle.Unpickler):
         return pathlib.PurePosixPath if found is pathlib.PosixPath else found
 
 
-def unpickle(data: bytes) -> Any:
+def unpickle(data: bytes, buffers: Sequence[Any] = ()) -> Any:
     """Unpickles a result. Windows cannot make a `PosixPath`, so there one arrives as a `PurePosixPath`."""
     if sys.platform == "win32":
-        return _UnpicklerOfWindows(io.BytesIO(data)).load()
-    return pickle.loads(data)
+        return _UnpicklerOfWindows(io.BytesIO(data), buffers=buffers).load()
+    return pickle.loads(data, buffers=buffers)

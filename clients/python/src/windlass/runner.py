@@ -16,8 +16,8 @@ WORKER_LABEL = "python-worker"
 
 #: The positional arguments of each call, and the keyword arguments that all of them get.
 Chunk = tuple[list[tuple[Any, ...]], Mapping[str, Any]]
-#: Takes a file and a protocol.
-MakePickler = Callable[[Any, int], Pickler]
+#: Takes what `pickle.Pickler` does: a file, a protocol, and perhaps a callback for buffers.
+MakePickler = Callable[..., Pickler]
 
 
 @dataclass(frozen=True)

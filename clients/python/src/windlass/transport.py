@@ -2,6 +2,7 @@
 
 import contextlib
 import http.client
+import io
 import json
 import math
 import os
@@ -225,7 +226,7 @@ class Tunnel:
         self, stream: socket.socket, response: http.client.HTTPResponse, closing: contextlib.ExitStack
     ) -> None:
         self._stream = stream
-        self._response = response
+        self._body = io.BufferedReader(_Arriving(response))
         self.close = closing.close
 
     def set_timeout(self, seconds: float) -> None:
@@ -233,10 +234,28 @@ class Tunnel:
             self._stream.settimeout(seconds)
 
     def read(self, length: int) -> bytes:
-        return self._response.read(length)
+        return self._body.read(length)
+
+    def readinto(self, buffer: bytearray) -> int:
+        return self._body.readinto(buffer)
 
     def write(self, data: bytes | memoryview) -> None:
         self._stream.sendall(b"".join([b"%x\r\n" % len(data), data, b"\r\n"]))
+
+
+class _Arriving(io.RawIOBase):
+    """A body as it arrives. The response's own `read` would collect all chunks, and then join them."""
+
+    def __init__(self, response: http.client.HTTPResponse) -> None:
+        self._response = response
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: Any) -> int:
+        data = self._response.read1(len(buffer))
+        buffer[: len(data)] = data
+        return len(data)
 
 
 class Stop:

@@ -11,7 +11,7 @@ import traceback
 from collections.abc import Callable, Iterator
 from typing import Any, NoReturn
 
-from . import DIRECTORY
+from . import DIRECTORY, apart
 from .masks import Masks
 
 VERSION = "{}.{}".format(*sys.version_info)
@@ -26,12 +26,16 @@ def prepare(paths: list[str]) -> None:
 
 
 def make(
-    version: str, load: Callable[[], tuple[Any, Any]], one_by_one: bool = False, masks: Masks | None = None
+    version: str,
+    load: Callable[[], tuple[Any, Any]],
+    one_by_one: bool = False,
+    masks: Masks | None = None,
+    buffers: apart.Results | None = None,
 ) -> Iterator[tuple[dict[str, Any], bytes, bool]]:
     """Calls the function from `load` with each of its arguments, until one call raises.
 
     Yields once, or after each call: what has gone wrong, the pickled values with the exception, and
-    whether more will follow.
+    whether more will follow. With `buffers`, the largest values are there instead of in the pickle.
     """
     if version != VERSION:
         yield {"version": VERSION}, b"", False
@@ -47,14 +51,16 @@ def make(
 
     groups = [[args] for args in arguments] if one_by_one else [arguments]
     for group in groups:
-        head, data = _call(function, group, kwargs, masks)
+        head, data = _call(function, group, kwargs, masks, buffers)
         has_more = not head and group is not groups[-1]
         yield head, data, has_more
         if not has_more:
             return
 
 
-def _call(function: Any, arguments: Any, kwargs: Any, masks: Masks | None) -> tuple[dict[str, Any], bytes]:
+def _call(
+    function: Any, arguments: Any, kwargs: Any, masks: Masks | None, buffers: apart.Results | None
+) -> tuple[dict[str, Any], bytes]:
     import cloudpickle
 
     head, values, raised = {}, [], b""
@@ -69,7 +75,12 @@ def _call(function: Any, arguments: Any, kwargs: Any, masks: Masks | None) -> tu
         with contextlib.suppress(Exception):
             raised = (masks or Masks()).in_pickle(cloudpickle.dumps(error))
     try:
-        return head, cloudpickle.dumps((values, raised))
+        if buffers is None:
+            return head, cloudpickle.dumps((values, raised))
+        # Not those of a chunk: the same bytes in many of its results would no longer be pickled once.
+        if len(values) == 1:
+            values = [apart.wrap(values[0])]
+        return head, cloudpickle.dumps((values, raised), 5, buffers.keeps_in_pickle)
     except BaseException as error:
         return {"unsent": f"{type(error).__name__}: {error}"}, b""
 

@@ -17,7 +17,8 @@ import threading
 import time
 from typing import Any
 
-from . import calling, wire
+from . import apart, calling, wire
+from .buffers import Buffer
 from .joined import joined
 from .notes import Notes
 from .state import Globals
@@ -55,7 +56,7 @@ class _Server:
     """The threads that talk with the client."""
 
     def __init__(self, key: bytes, port: int, alone_seconds: float) -> None:
-        self.requests: queue.SimpleQueue[tuple[int, int, list[bytes]]] = queue.SimpleQueue()
+        self.requests: queue.SimpleQueue[tuple[int, int, list[Any], list[Any]]] = queue.SimpleQueue()
         self._key = key
         #: Tells this process from that of another attempt.
         self._instance = os.urandom(16)
@@ -67,20 +68,20 @@ class _Server:
         #: When the last request was answered; infinite while one is in progress.
         self._busy_until = -math.inf
         self._number = 0
-        self._answers: list[tuple[dict[str, Any], bytes]] = []
+        self._answers: list[tuple[dict[str, Any], list[bytes]]] = []
         #: How many of the answers were sent.
         self._sent = 0
         #: Set when the client says that it has all answers so far.
         self._confirmed = threading.Event()
         #: The connection that waits for the answers.
         self._asker: _Connection | None = None
-        self._held: dict[int, bytes] = {}
+        self._held: dict[int, bytes | Buffer] = {}
         listener = socket.create_server(("127.0.0.1", port))
         threading.Thread(target=self._accept, args=(listener,), daemon=True).start()
 
-    def answer(self, head: dict[str, Any], data: bytes) -> None:
+    def answer(self, head: dict[str, Any], pieces: list[bytes]) -> None:
         with self._lock:
-            self._answers.append((head, data))
+            self._answers.append((head, pieces))
             if not head.get("more"):
                 self._busy_until = time.monotonic()
             self._confirmed.clear()
@@ -142,8 +143,11 @@ class _Server:
 
     def _receive(self, connection: _Connection) -> None:
         # `done` counts what the client has: answers for AGAIN, and otherwise results from earlier tries.
-        (kind, number, done, parts, new, forgotten), _ = wire.receive(connection)
-        pieces = {piece: wire.exactly(connection, length) for piece, length in new}
+        (kind, number, done, parts, buffers, new, forgotten), _ = wire.receive(connection)
+        pieces = {
+            piece: Buffer(connection, length) if is_mutable else wire.exactly(connection, length)
+            for piece, length, is_mutable in new
+        }
         with self._lock:
             if self._current is not connection:
                 raise ConnectionError("the client has made another connection")
@@ -160,25 +164,26 @@ class _Server:
                 self._held.update(pieces)
                 for piece in forgotten:
                     del self._held[piece]
-                self.requests.put(
-                    (kind, done, [self._held[one] if type(one) is int else one for one in parts])
-                )
+                parts = [self._held[one] if type(one) is int else one for one in parts]
+                self.requests.put((kind, done, parts, [self._held[one] for one in buffers]))
             self._asker = connection
             self._deliver()
 
     def _deliver(self) -> None:
         while self._asker and self._sent < len(self._answers):
-            head, data = self._answers[self._sent]
+            head, pieces = self._answers[self._sent]
             try:
-                wire.send(self._asker, head, [data])
+                wire.send(self._asker, head, pieces)
                 self._sent += 1
             except OSError:
                 self._asker.cut()
                 self._asker = None
 
 
-def _load(kind: int, done: int, parts: list[bytes], kept: Globals) -> tuple[Any, Any]:
-    load = kept.loader(joined(parts))
+def _load(
+    kind: int, done: int, parts: list[bytes], buffers: list[bytes | Buffer], kept: Globals
+) -> tuple[Any, Any]:
+    load = kept.loader(joined(parts), [one.copy() if isinstance(one, Buffer) else one for one in buffers])
     function, calls, count, names = load()
     arguments = [tuple([load() for _ in range(count)])]
     kwargs = {name: load() for name in names}
@@ -196,20 +201,20 @@ def _for_its_effect(function: Any, *args: Any) -> None:
 def main(alone_seconds: str, version: str, *paths: str) -> None:
     calling.prepare(list(paths))
     written, look_at, kept = calling.Written(), 0.0, Globals()
-    notes = Notes()
+    notes, results = Notes(), apart.Results()
     server = _Server(
         os.environ.pop(wire.KEY).encode(), int(os.environ["WINDLASS_PORT"]), float(alone_seconds)
     )
     threading.Thread(target=server.end_when_alone, daemon=True).start()
     while True:
-        kind, done, parts = server.requests.get()
+        kind, done, parts, buffers = server.requests.get()
         if kind == wire.STOP:
-            server.answer({"written": written.names()}, b"")
+            server.answer({"written": written.names()}, [])
             calling.leave(0)
 
-        load = functools.partial(_load, kind, done, parts, kept)
+        load = functools.partial(_load, kind, done, parts, buffers, kept)
         confirmed_at = time.monotonic()
-        for head, data, has_more in calling.make(version, load, one_by_one=kind == wire.CALL_EACH):
+        for head, data, has_more in calling.make(version, load, kind == wire.CALL_EACH, buffers=results):
             calling.log(head, after=wire.GOES_ON)
             now = time.monotonic()
             if kind == wire.INITIALIZE:
@@ -218,7 +223,8 @@ def main(alone_seconds: str, version: str, *paths: str) -> None:
                 head["written"] = written.names()
                 look_at = now + (time.monotonic() - now) / LOOKING_PART
             confirm = has_more and now > confirmed_at + UNCONFIRMED_SECONDS
-            server.answer({**head, **notes.take(), "more": has_more, "confirm": confirm}, data)
+            head.update(notes.take(), more=has_more, confirm=confirm)
+            server.answer(head, [*results.take(head), data])
             if confirm:
                 confirmed_at = time.monotonic()
-        del load, parts, data
+        del load, parts, buffers, data

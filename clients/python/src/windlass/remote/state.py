@@ -28,11 +28,11 @@ class Globals:
         #: The names that stay, by module; None until the initializer has returned.
         self._kept: dict[str, set[str]] | None = None
 
-    def loader(self, file: IO[bytes]) -> Callable[[], Any]:
+    def loader(self, file: IO[bytes], buffers: list[Any]) -> Callable[[], Any]:
         """Returns what loads one pickle after the other."""
         if self._kept == {}:
-            return pickle.Unpickler(file).load
-        unpickler = _Unpickler(file)
+            return pickle.Unpickler(file, buffers=buffers).load
+        unpickler = _Unpickler(file, buffers=buffers)
         unpickler.replacements = {"_make_function": self._make, "_function_setstate": self._fill}
         return unpickler.load
 

@@ -6,7 +6,7 @@ from typing import Any
 from .. import outcome
 from ..errors import TimedOut
 from ..remote import wire
-from .pieces import Parts
+from .pieces import Pickled
 from .settings import Settings
 from .worker import Ended, Overdue, Worker
 
@@ -26,13 +26,13 @@ class Tried:
     module: str = ""
 
 
-def try_chunk(worker: Worker, settings: Settings, parts: Parts, done: int) -> Tried:
+def try_chunk(worker: Worker, settings: Settings, call: Pickled | None, done: int) -> Tried:
     """Makes the calls after the first `done`. If they may be repeated, none of them runs any more."""
-    if not parts:
+    if call is None:
         return Tried(is_canceled=True)
     tried = Tried()
     try:
-        _collect(tried, worker, settings, parts, done)
+        _collect(tried, worker, settings, call, done)
     except Exception as error:
         # Nobody can tell whether the call still runs.
         worker.doom = f"its executor has failed: {error}"
@@ -40,13 +40,13 @@ def try_chunk(worker: Worker, settings: Settings, parts: Parts, done: int) -> Tr
     return tried
 
 
-def _collect(tried: Tried, worker: Worker, settings: Settings, parts: Parts, done: int) -> None:
+def _collect(tried: Tried, worker: Worker, settings: Settings, call: Pickled, done: int) -> None:
     kind = wire.CALL_EACH if settings.follows_each_call else wire.CALL
     try:
-        for head, data in worker.ask(kind, parts, settings.timeout_seconds, done):
+        for head, data, buffers in worker.ask(kind, call, settings.timeout_seconds, done):
             if tried.error is not None:
                 continue
-            values, tried.error = outcome.decode(worker.name, head, data, worker.versions)
+            values, tried.error = outcome.decode(worker.name, head, data, worker.versions, buffers)
             tried.values += values
             if "missing" in head:
                 tried.missing, tried.has_begun = head["missing"], False

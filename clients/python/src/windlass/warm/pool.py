@@ -24,7 +24,7 @@ from ..remote import wire
 from ..runner import Chunk, MakePickler, Setup
 from .chunks import Tried, try_chunk
 from .faults import Faults
-from .pieces import Parts, Pieces
+from .pieces import Pickled, Pieces
 from .settings import NOTHING, Settings
 from .worker import LOOK_SECONDS, Ended, Worker, other_nodes
 
@@ -40,13 +40,13 @@ PLACING_SECONDS = 10.0
 
 class _Waiting(Future[Any]):
     def __init__(
-        self, pool: "Pool", function: str, parts: Parts, files: Upload | int, is_chunk: bool
+        self, pool: "Pool", function: str, call: Pickled, files: Upload | int, is_chunk: bool
     ) -> None:
         super().__init__(None, 0, is_chunk)
         self._pool = pool
         self._function = function
-        #: Empty once it is canceled or has ended.
-        self._parts = parts
+        #: None once it is canceled or has ended.
+        self._call: Pickled | None = call
         #: The only upload that it may use, or the oldest version.
         self._files = files
         #: The results of the calls of its chunk that have succeeded, and the failures of the next one.
@@ -126,10 +126,10 @@ class Pool:
             workers = [future._worker for future in own if future._worker]
             for future in own:
                 self._queue.pop(future, None)
-                future._parts = []
+                future._call = None
             if self._is_closed and not self._queue:
                 workers += self._initializing
-                if self._leave_at is None and not any(future._parts for future in self._running):
+                if self._leave_at is None and not any(future._call for future in self._running):
                     self._leave_at = time.monotonic() + CANCEL_SECONDS
             for worker in workers:
                 worker.doom = "its call was canceled"
@@ -251,7 +251,7 @@ class Pool:
             self._wake()
             self._changed.notify_all()
         for future in failed:
-            future._parts = []
+            future._call = None
             future._note_outcome(([], error))
 
     def _files_for_next_call(self) -> Upload:
@@ -301,7 +301,7 @@ class Pool:
                 return True
             self._initializing.add(worker)
         try:
-            [(head, data)] = worker.ask(wire.INITIALIZE, self._initializer, math.inf)
+            [(head, data, _)] = worker.ask(wire.INITIALIZE, self._initializer, math.inf)
             _, error = outcome.decode(worker.name, head, data, worker.versions)
         except Ended as ended:
             if worker.doom or ended.is_canceled or isinstance(ended.cause, NodeLost):
@@ -357,7 +357,7 @@ class Pool:
         return None
 
     def _call(self, worker: Worker, future: _Waiting) -> None:
-        result = try_chunk(worker, self._settings, future._parts, done=len(future._values))
+        result = try_chunk(worker, self._settings, future._call, done=len(future._values))
         if result.values:
             future._values += result.values
             future._failures = 0
@@ -373,11 +373,11 @@ class Pool:
         with self._lock:
             self._running.remove(future)
             future._worker = None
-            if self._should_repeat(worker, future, result) and future._parts and not self._broken:
+            if self._should_repeat(worker, future, result) and future._call and not self._broken:
                 future._has_started = False
                 self._queue[future] = None
                 return self._queue.move_to_end(future, last=False)
-            future._parts = []
+            future._call = None
         if result.is_canceled:
             future._note_canceled()
         else:

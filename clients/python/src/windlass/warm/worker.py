@@ -14,7 +14,7 @@ from ..remote import calling, wire
 from ..run import FINAL_STATES, Run
 from ..runner import WORKER_LABEL, Setup
 from ..transport import BROKEN, Tunnel
-from .pieces import Held, Parts, Piece
+from .pieces import Held, Pickled, Piece
 
 #: How often an idle or busy worker's node is looked at, for a drain or a fault.
 LOOK_SECONDS = 2.0
@@ -28,8 +28,8 @@ OLD_PART = 0.5
 #: How many nodes a task may name.
 NAMES_MAX = 1024
 
-#: A head of plain values, and pickled results.
-Answer = tuple[dict[str, Any], bytes]
+#: A head of plain values, pickled results, and the buffers of that pickle.
+Answer = tuple[dict[str, Any], bytes, list[bytes | bytearray]]
 
 
 class Ended(Exception):
@@ -99,13 +99,14 @@ class Worker:
         """Whether a longer call could not finish in the time that it has left."""
         return time.monotonic() - self._started_at > self._limit_seconds * OLD_PART
 
-    def ask(self, kind: int, parts: Parts, seconds: float, done: int = 0) -> Iterator[Answer]:
+    def ask(self, kind: int, call: Pickled, seconds: float, done: int = 0) -> Iterator[Answer]:
         """Sends a request once, and waits up to `seconds` for each answer. It skips `done` calls."""
         self._number += 1
-        new, forgotten = self._held.update(parts)
-        references = [one.number if isinstance(one, Piece) else one for one in parts]
-        lengths = [(one.number, len(one.data)) for one in new]
-        request = kind, self._number, done, references, lengths, forgotten
+        new, forgotten = self._held.update(call)
+        parts = [one.number if isinstance(one, Piece) else one for one in call.parts]
+        buffers = [one.number for one in call.buffers]
+        announced = [(one.number, len(one.data), one.is_mutable) for one in new]
+        request = kind, self._number, done, parts, buffers, announced, forgotten
 
         answers = 0
         must_ask = True
@@ -118,15 +119,16 @@ class Worker:
                     wire.send(tunnel, request, [one.data for one in new])
                     self._received = self._number
                 elif must_ask:
-                    wire.send(tunnel, (wire.AGAIN, 0, answers, (), (), ()))
-                head, data = self._answer(tunnel)
+                    wire.send(tunnel, (wire.AGAIN, 0, answers, (), (), (), ()))
+                answer = self._answer(tunnel)
             except BROKEN:
                 self._disconnect()
                 must_ask = True
                 continue
 
+            head = answer[0]
             self._read_notes(head)
-            yield head, data
+            yield answer
             if not head.get("more"):
                 return
             answers += 1
@@ -151,7 +153,7 @@ class Worker:
             tunnel = self._connected(math.inf)
             try:
                 tunnel.set_timeout(GREETING_SECONDS)
-                wire.send(tunnel, (wire.PING, 0, 0, (), (), ()))
+                wire.send(tunnel, (wire.PING, 0, 0, (), (), (), ()))
                 self._answer(tunnel)
             except BROKEN:
                 self._disconnect()
@@ -160,7 +162,7 @@ class Worker:
     def stop(self) -> None:
         """Lets it exit by itself, so that its run succeeds."""
         with contextlib.suppress(Ended, Overdue):
-            [(head, _)] = self.ask(wire.STOP, [], GREETING_SECONDS)
+            [(head, _, _)] = self.ask(wire.STOP, Pickled(), GREETING_SECONDS)
             with contextlib.suppress(TimeoutError):
                 self.run.wait(self._transport.patience if not self._keeps_files else None, progress=False)
             if self._keeps_files:
@@ -175,9 +177,13 @@ class Worker:
 
     def _answer(self, tunnel: Tunnel) -> Answer:
         head, length = wire.receive(tunnel)
+        buffers: list[bytes | bytearray] = []
+        for size, is_writable in head.get("buffers", ()):
+            buffers.append(_read_writable(tunnel, size) if is_writable else wire.exactly(tunnel, size))
+            length -= size
         data = wire.exactly(tunnel, length)
         self._heard_at = time.monotonic()
-        return head, data
+        return head, data, buffers
 
     def _node_takes_work(self) -> bool:
         try:
@@ -263,6 +269,13 @@ def _submit(setup: Setup, command: list[str], options: dict[str, Any], avoided: 
             nodes = {**(options.get("nodes") or {}), "names": names}
             return setup.client.submit(command, **{**options, "nodes": nodes})
     return setup.client.submit(command, **options)
+
+
+def _read_writable(tunnel: Tunnel, length: int) -> bytearray:
+    data = bytearray(length)
+    if tunnel.readinto(data) < length:
+        raise ConnectionError("the connection has ended")
+    return data
 
 
 def _pause_after(begun: float) -> float:
