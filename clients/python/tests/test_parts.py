@@ -5,14 +5,17 @@ import errno
 import gc
 import http.client
 import io
+import itertools
 import math
 import os
 import pickle
+import socket
 import sys
+import threading
 import tracemalloc
 import types
 import weakref
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from pathlib import Path, PurePosixPath, PureWindowsPath
 from typing import Any, TypeVar
 from unittest import mock
@@ -342,3 +345,63 @@ def test_a_tunnel_reads_a_long_answer_into_its_place() -> None:
     assert read == data and round(peak / LARGE_BYTES) == 1
     with pytest.raises(BROKEN):
         wire.exactly(tunnel, 1)
+
+
+def test_a_chunk_sends_nothing_for_a_call_but_its_arguments() -> None:
+    arguments = [(number,) for number in range(1000)]
+    [part], _ = pickled((arguments, {}))
+    assert len(part) < len(pickle.dumps(arguments)) + 200
+
+
+def test_a_worker_makes_no_class_for_a_call() -> None:
+    kept = Globals()
+    loaders = [kept.loader(io.BytesIO(), []) for _ in range(3)]
+    assert len({type(load.__self__) for load in loaders}) == 1
+
+
+@contextlib.contextmanager
+def connected_worker() -> Iterator[tuple[serve._Server, wire.Stream]]:
+    """A worker's side of a connection, and the client's after the greeting."""
+    with mock.patch.object(serve._Server, "_accept"), mock.patch("socket.create_server"):
+        server = serve._Server(b"key", 0, alone_seconds=60)
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        to_worker = socket.create_connection(listener.getsockname(), timeout=60)
+        talking = threading.Thread(target=server._talk, args=(serve._Connection(listener.accept()[0]),))
+    talking.start()
+    with to_worker, to_worker.makefile("rb") as reader:
+        client = types.SimpleNamespace(read=reader.read, write=to_worker.sendall)
+        wire.greet_worker(client, b"key")
+        wire.receive(client)
+        yield server, client
+    talking.join()
+
+
+def test_only_the_first_request_of_a_connection_passes_from_one_thread_to_another() -> None:
+    threads, receive = [], serve._Server._receive
+
+    def noted(server: serve._Server, connection: serve._Connection) -> None:
+        threads.append(threading.current_thread())
+        receive(server, connection)
+
+    with mock.patch.object(serve._Server, "_receive", noted), connected_worker() as (server, client):
+        for number in range(1, 11):
+            wire.send(client, (wire.CALL, number, number, (), (), (), ()))
+            assert server.next_request() == (wire.CALL, number, [], [])
+            server.answer({"number": number}, [])
+            assert wire.receive(client) == ({"number": number}, 0)
+    assert len(threads) == 10 and threads.count(threading.current_thread()) == 9
+
+
+@pytest.mark.parametrize("is_silent", [False, True], ids=["closed", "silent"])
+def test_a_busy_worker_notices_that_its_client_is_gone(
+    monkeypatch: pytest.MonkeyPatch, is_silent: bool
+) -> None:
+    if is_silent:
+        # Each look at the clock finds it an hour later.
+        monkeypatch.setattr(serve, "time", types.SimpleNamespace(monotonic=itertools.count(0, 3600).__next__))
+    with connected_worker() as (server, client):
+        wire.send(client, (wire.CALL, 1, 0, (), (), (), ()))
+        server.next_request()
+        if is_silent:
+            assert client.read(1) == b""
+    assert server._current is None

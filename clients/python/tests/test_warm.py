@@ -2,6 +2,8 @@
 
 import concurrent.futures
 import gc
+import itertools
+import math
 import os
 import pickle
 import signal
@@ -13,6 +15,7 @@ import time
 import types
 from concurrent.futures.process import BrokenProcessPool
 from pathlib import Path
+from unittest import mock
 
 import cloudpickle
 import dask
@@ -33,7 +36,7 @@ from windlass import (
 )
 from windlass.remote import apart, wire
 from windlass.remote.serve import UNCONFIRMED_SECONDS
-from windlass.transport import Tunnel
+from windlass.transport import Tunnel, _Arriving
 
 cloudpickle.register_pickle_by_value(sys.modules[__name__])
 
@@ -296,6 +299,18 @@ def test_a_worker_that_gets_no_room_delays_neither_calls_nor_the_end(client, tmp
     assert not client._transport.get("/runs", state="queued")["runs"]
 
 
+def test_a_small_call_takes_one_write_and_one_read(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("windlass.warm.worker.FRESH_SECONDS", math.inf)
+    with Executor(1) as pool:
+        pool.submit(abs, 1).result(60)
+        with (
+            mock.patch.object(Tunnel, "write", autospec=True, side_effect=Tunnel.write) as write,
+            mock.patch.object(_Arriving, "readinto", autospec=True, side_effect=_Arriving.readinto) as read,
+        ):
+            assert sum(pool.map(abs, range(100), timeout=60)) == 4950
+    assert (write.call_count, read.call_count) == (100, 100)
+
+
 def test_what_is_large_travels_once_for_each_worker_unless_it_changes(monkeypatch):
     sent, write = [], Tunnel.write
     monkeypatch.setattr(Tunnel, "write", lambda self, data: (sent.append(len(data)), write(self, data)))
@@ -350,6 +365,29 @@ def test_each_call_is_made_once_wherever_the_connection_breaks(
     with Executor(1, retries=retries) as pool:
         assert list(pool.map(note, range(30), large, chunksize=chunksize)) == [*range(30)]
     assert Path("calls").read_text().split() == [str(number) for number in range(30)]
+
+
+@pytest.mark.parametrize(("kind", "method"), [(Tunnel, "write"), (_Arriving, "readinto")])
+def test_a_large_array_arrives_whole_if_the_connection_breaks_within_it(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path, kind: type, method: str
+) -> None:
+    real, times = getattr(kind, method), itertools.count()
+
+    def breaks_once(self: object, data: memoryview) -> object:
+        if len(data) >= wire.WRITE_BYTES and next(times) == 2:
+            raise ConnectionResetError
+        return real(self, data)
+
+    def double(array: numpy.ndarray) -> numpy.ndarray:
+        (tmp_path / "called").touch(exist_ok=False)
+        array *= 2
+        return array
+
+    monkeypatch.setattr(kind, method, breaks_once)
+    array = numpy.random.rand(apart.BYTES_MIN // 8)
+    with Executor(1) as pool:
+        assert (pool.submit(double, array).result(60) == 2 * array).all()
+    assert next(times) > 3
 
 
 def test_workers_end_when_their_client_is_killed_and_a_program_waits_for_its_calls(client, tmp_path):

@@ -2,6 +2,9 @@
 
 Requests are numbered, and the answers to the last one are kept. A client whose connection breaks makes
 another one and asks for those that it lacks, so no call is lost or made twice.
+
+A connection has a thread for its greeting and its first message, which may come during a call. The main
+thread reads the others itself, since waking it for each request would take longer than a short call.
 """
 
 from __future__ import annotations
@@ -10,12 +13,13 @@ import contextlib
 import functools
 import math
 import os
-import queue
+import select
 import socket
 import sys
 import threading
 import time
-from typing import Any
+from collections.abc import Callable
+from typing import Any, NamedTuple
 
 from . import apart, calling, wire
 from .buffers import Buffer
@@ -24,6 +28,7 @@ from .notes import Notes
 from .state import Globals
 
 GREETING_SECONDS = 10
+SILENT_SECONDS_MAX = 2 * wire.SILENT_SECONDS
 #: Connections that have not proved yet who they are.
 STRANGERS_MAX = 32
 #: Looking for new files takes at most this part of the time.
@@ -36,16 +41,39 @@ CHECKS_MIN = 20
 UNCONFIRMED_SECONDS = 0.2
 
 
+class Request(NamedTuple):
+    kind: int
+    #: How many calls to skip.
+    done: int
+    parts: list[bytes]
+    buffers: list[bytes | Buffer]
+
+
 class _Connection:
     def __init__(self, to_client: socket.socket) -> None:
         self.socket = to_client
         self._reader = to_client.makefile("rb")
+        #: Infinite while it is in use, when the timeout of the socket applies.
+        self._used_at = math.inf
 
     def read(self, length: int) -> bytes:
-        return self._reader.read(length)
+        self._used_at = math.inf
+        data = self._reader.read(length)
+        self._used_at = time.monotonic()
+        return data
 
     def write(self, data: bytes | memoryview) -> None:
+        self._used_at = math.inf
         self.socket.sendall(data)
+        self._used_at = time.monotonic()
+
+    def wait_for_end(self) -> None:
+        """Returns when either side has cut it, or it has been silent for too long. It reads nothing."""
+        poll = select.poll()
+        poll.register(self.socket, select.POLLRDHUP)
+        while (left := self._used_at + SILENT_SECONDS_MAX - time.monotonic()) > 0:
+            if poll.poll(1000 * min(left, SILENT_SECONDS_MAX)):
+                return
 
     def cut(self) -> None:
         with contextlib.suppress(OSError):
@@ -53,16 +81,20 @@ class _Connection:
 
 
 class _Server:
-    """The threads that talk with the client."""
+    """Talks with the client."""
 
     def __init__(self, key: bytes, port: int, alone_seconds: float) -> None:
-        self.requests: queue.SimpleQueue[tuple[int, int, list[Any], list[Any]]] = queue.SimpleQueue()
         self._key = key
         #: Tells this process from that of another attempt.
         self._instance = os.urandom(16)
         self._lock = threading.Lock()
         self._strangers = threading.Semaphore(STRANGERS_MAX)
         self._current: _Connection | None = None
+        #: The connection that the main thread reads, and what wakes it when there is a new one.
+        self._readable: _Connection | None = None
+        self._handed_over = threading.Condition(self._lock)
+        #: The one that the main thread has yet to take.
+        self._request: Request | None = None
         self._alone_seconds = alone_seconds
         self._alone_since = time.monotonic()
         #: When the last request was answered; infinite while one is in progress.
@@ -71,23 +103,28 @@ class _Server:
         self._answers: list[tuple[dict[str, Any], list[bytes]]] = []
         #: How many of the answers were sent.
         self._sent = 0
-        #: Set when the client says that it has all answers so far.
-        self._confirmed = threading.Event()
+        #: Whether the client has said that it has all answers so far.
+        self._is_confirmed = False
         #: The connection that waits for the answers.
         self._asker: _Connection | None = None
         self._held: dict[int, bytes | Buffer] = {}
         listener = socket.create_server(("127.0.0.1", port))
         threading.Thread(target=self._accept, args=(listener,), daemon=True).start()
 
+    def next_request(self) -> Request:
+        request: Request = self._listen_for(lambda: self._request)
+        self._request = None
+        return request
+
     def answer(self, head: dict[str, Any], pieces: list[bytes]) -> None:
         with self._lock:
             self._answers.append((head, pieces))
             if not head.get("more"):
                 self._busy_until = time.monotonic()
-            self._confirmed.clear()
+            self._is_confirmed = False
             self._deliver()
         if head.get("confirm"):
-            self._confirmed.wait()
+            self._listen_for(lambda: self._is_confirmed)
 
     def end_when_alone(self) -> None:
         """Exits when the client is gone.
@@ -105,6 +142,20 @@ class _Server:
         calling.flush()
         os._exit(1)
 
+    def _listen_for(self, wanted: Callable[[], Any]) -> Any:
+        """Receives messages in the main thread, until `wanted` returns something."""
+        while True:
+            with self._lock:
+                while not (found := wanted()) and not self._readable:
+                    self._handed_over.wait()
+                connection = self._readable
+            if found or not connection:
+                return found
+            try:
+                self._receive(connection)
+            except OSError:
+                self._drop(connection)
+
     def _accept(self, listener: socket.socket) -> None:
         while self._strangers.acquire():
             to_client, _ = listener.accept()
@@ -118,13 +169,22 @@ class _Server:
         with connection.socket, contextlib.suppress(OSError, wire.Stranger):
             try:
                 self._admit(connection)
-                while True:
-                    self._receive(connection)
-            finally:
-                connection.cut()
+                self._receive(connection)
                 with self._lock:
                     if self._current is connection:
-                        self._alone_since, self._current = time.monotonic(), None
+                        self._readable = connection
+                    self._handed_over.notify()
+                connection.wait_for_end()
+            finally:
+                self._drop(connection)
+
+    def _drop(self, connection: _Connection) -> None:
+        connection.cut()
+        with self._lock:
+            if self._readable is connection:
+                self._readable = None
+            if self._current is connection:
+                self._alone_since, self._current = time.monotonic(), None
 
     def _admit(self, connection: _Connection) -> None:
         try:
@@ -133,7 +193,7 @@ class _Server:
             wire.greet_client(connection, self._key)
         finally:
             self._strangers.release()
-        connection.socket.settimeout(2 * wire.SILENT_SECONDS)
+        connection.socket.settimeout(SILENT_SECONDS_MAX)
         # An answer may be stuck in it, with the lock.
         if earlier := self._current:
             earlier.cut()
@@ -157,7 +217,7 @@ class _Server:
                 if self._asker is not connection:
                     self._sent = done
                 if done == len(self._answers):
-                    self._confirmed.set()
+                    self._is_confirmed = True
             else:
                 self._number, self._answers, self._sent = number, [], 0
                 self._busy_until = math.inf
@@ -165,7 +225,7 @@ class _Server:
                 for piece in forgotten:
                     del self._held[piece]
                 parts = [self._held[one] if type(one) is int else one for one in parts]
-                self.requests.put((kind, done, parts, [self._held[one] for one in buffers]))
+                self._request = Request(kind, done, parts, [self._held[one] for one in buffers])
             self._asker = connection
             self._deliver()
 
@@ -207,7 +267,7 @@ def main(alone_seconds: str, version: str, *paths: str) -> None:
     )
     threading.Thread(target=server.end_when_alone, daemon=True).start()
     while True:
-        kind, done, parts, buffers = server.requests.get()
+        kind, done, parts, buffers = server.next_request()
         if kind == wire.STOP:
             server.answer({"written": written.names()}, [])
             calling.leave(0)
