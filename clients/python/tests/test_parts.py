@@ -10,6 +10,7 @@ import math
 import os
 import pickle
 import socket
+import subprocess
 import sys
 import threading
 import tracemalloc
@@ -405,3 +406,9 @@ def test_a_busy_worker_notices_that_its_client_is_gone(
         if is_silent:
             assert client.read(1) == b""
     assert server._current is None
+
+
+def test_the_name_of_a_backend_is_answered_with_what_to_write() -> None:
+    program = "import joblib, windlass; joblib.Parallel(2, backend='windlass')"
+    done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True)
+    assert "pool.joblib()" in done.stderr.splitlines()[-1]

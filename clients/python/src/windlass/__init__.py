@@ -3,6 +3,7 @@
 `Client` submits jobs and follows their runs. `Executor` runs functions, as a `concurrent.futures.Executor`.
 """
 
+from . import joblib_name
 from .client import Client
 from .errors import (
     CannotPickle,
@@ -49,3 +50,5 @@ __all__ = [
     "Unreachable",
     "WindlassError",
 ]
+
+joblib_name.reserve()
