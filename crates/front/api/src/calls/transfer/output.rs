@@ -34,9 +34,10 @@ pub(crate) async fn forward<T>(
     let mut offsets = Offsets::after(&preceding.skipped);
     while let Some(chunk) = logs.next_with_permit().await {
         let (chunk, waiting) = chunk.map_err(|refused| status(&refused))?;
+        let attempt = chunk.attempt;
         let chunk = offsets.message(&logs, chunk);
         let new = Some(chunk).filter(|chunk| is_since(chunk.time_us, since_ms));
-        if let Some(chunk) = new.and_then(|chunk| preceding.lines.rest(chunk)) {
+        if let Some(chunk) = new.and_then(|chunk| preceding.lines.rest(attempt, chunk)) {
             responses.send_holding(wrap(chunk), waiting).await?;
         }
     }

@@ -72,9 +72,9 @@ impl CountingPass {
         if chunk.skipped.is_some() {
             self.complete = Some(LineCounter::default());
         }
-        self.all.add(&chunk.data);
+        self.all.add(chunk.attempt, &chunk.data);
         if let Some(complete) = &mut self.complete {
-            complete.add(&chunk.data);
+            complete.add(chunk.attempt, &chunk.data);
         }
     }
 
@@ -92,10 +92,17 @@ pub(crate) fn is_since(time_us: u64, since_ms: u64) -> bool {
     time_us >= since_ms.saturating_mul(1_000)
 }
 
-/// Counts lines. If the last one has no line break yet, it counts too.
+/// Counts lines. The last one of each attempt counts even without a line break.
 #[derive(Debug, Default)]
 struct LineCounter {
     breaks: u64,
+    attempts: BTreeMap<Attempt, Counted>,
+}
+
+/// What has been counted of one attempt.
+#[derive(Debug, Default)]
+struct Counted {
+    bytes: u64,
     has_open_line: bool,
 }
 
@@ -103,35 +110,60 @@ struct LineCounter {
 #[derive(Debug, Default)]
 pub(crate) struct LineSkipper {
     left: u64,
+    /// For the attempts whose last line has no break, how many bytes remain until its end.
+    open_ends: BTreeMap<Attempt, u64>,
 }
 
 impl LineCounter {
-    fn add(&mut self, data: &[u8]) {
+    fn add(&mut self, attempt: Attempt, data: &[u8]) {
+        let Some(last) = data.last() else { return };
         self.breaks += data.iter().filter(|byte| **byte == b'\n').count() as u64;
-        self.has_open_line = data.last().map_or(self.has_open_line, |last| *last != b'\n');
+        let counted = self.attempts.entry(attempt).or_default();
+        counted.bytes += data.len() as u64;
+        counted.has_open_line = *last != b'\n';
+    }
+
+    fn open_ends(&self) -> impl Iterator<Item = (Attempt, u64)> {
+        let open = self.attempts.iter().filter(|(_, counted)| counted.has_open_line);
+        open.map(|(attempt, counted)| (*attempt, counted.bytes))
     }
 
     fn lines(&self) -> u64 {
-        self.breaks + u64::from(self.has_open_line)
+        self.breaks + self.open_ends().count() as u64
     }
 
     /// Skips all lines but the last ones.
     fn skip_to_last(&self, lines: u32) -> LineSkipper {
-        LineSkipper { left: self.lines().saturating_sub(lines.into()) }
+        let left = self.lines().saturating_sub(lines.into());
+        LineSkipper { left, open_ends: self.open_ends().collect() }
     }
 }
 
 impl LineSkipper {
-    /// Removes what is to be skipped from a chunk; `None` if nothing is left.
-    pub(crate) fn rest(&mut self, mut chunk: OutputChunk) -> Option<OutputChunk> {
+    /// Removes what is to be skipped from a chunk of this attempt; `None` if nothing is left.
+    pub(crate) fn rest(&mut self, attempt: Attempt, mut chunk: OutputChunk) -> Option<OutputChunk> {
+        let ends_open_line = self.pass(attempt, chunk.data.len() as u64);
         let mut start = 0;
         while self.left > 0 {
-            start += 1 + chunk.data[start..].iter().position(|byte| *byte == b'\n')?;
+            let Some(at) = chunk.data[start..].iter().position(|byte| *byte == b'\n') else {
+                self.left -= u64::from(ends_open_line);
+                return None;
+            };
+            start += at + 1;
             self.left -= 1;
         }
         chunk.data.drain(..start);
         chunk.offset += start as u64;
         (start == 0 || !chunk.data.is_empty()).then_some(chunk)
+    }
+
+    /// Returns whether these bytes are the last of an attempt whose last line has no break.
+    fn pass(&mut self, attempt: Attempt, bytes: u64) -> bool {
+        let Some(remaining) = self.open_ends.remove(&attempt) else { return false };
+        if remaining > bytes {
+            self.open_ends.insert(attempt, remaining - bytes);
+        }
+        remaining == bytes
     }
 }
 
@@ -139,18 +171,27 @@ impl LineSkipper {
 mod tests {
     use super::*;
 
+    fn attempt(index: u32) -> Attempt {
+        Attempt { element: model::Element { run: model::RunId(1), task: 0, index }, number: 1 }
+    }
+
     fn check(lines: u32, pieces: &[&str], expected: &str) {
+        check_of(lines, &Vec::from_iter(pieces.iter().map(|piece| (0, *piece))), expected);
+    }
+
+    /// Each piece has the index of its element.
+    fn check_of(lines: u32, pieces: &[(u32, &str)], expected: &str) {
         let mut counter = LineCounter::default();
-        for piece in pieces {
-            counter.add(piece.as_bytes());
+        for (index, piece) in pieces {
+            counter.add(attempt(*index), piece.as_bytes());
         }
         let mut skipper = counter.skip_to_last(lines);
         let mut offset = 0;
         let mut text = Vec::new();
-        for piece in pieces {
+        for (index, piece) in pieces {
             let chunk = OutputChunk { offset, data: (*piece).into(), ..OutputChunk::default() };
             offset += piece.len() as u64;
-            if let Some(rest) = skipper.rest(chunk) {
+            if let Some(rest) = skipper.rest(attempt(*index), chunk) {
                 assert_eq!(rest.offset + rest.data.len() as u64, offset);
                 text.extend(rest.data);
             }
@@ -170,15 +211,21 @@ mod tests {
     }
 
     #[test]
+    fn the_last_line_of_each_element_counts_without_a_break() {
+        check_of(2, &[(1, "a"), (2, "b"), (3, "c"), (4, "d")], "cd");
+        check_of(2, &[(1, "a"), (1, "a\nb"), (2, "c"), (2, "c\n"), (3, "d")], "cc\nd");
+        check_of(1, &[(1, "a\nb"), (1, ""), (2, "c\n")], "c\n");
+    }
+
+    #[test]
     fn the_last_lines_are_found_only_where_nothing_was_skipped() {
         // Each chunk has an attempt and a millisecond of its own. A `…` stands for what was skipped before it.
         let lines_to_skip = |lines, since_ms, chunks: &[&str]| {
             let mut pass = CountingPass::default();
             for (index, text) in (0..).zip(chunks) {
-                let element = model::Element { run: model::RunId(1), task: 0, index };
                 let data = text.trim_start_matches('…').into();
                 let time_us = u64::from(index) * 1_000;
-                let mut chunk = Chunk::new(Attempt { element, number: 1 }, 1, time_us, data);
+                let mut chunk = Chunk::new(attempt(index), 1, time_us, data);
                 chunk.skipped = text.starts_with('…').then(Skipped::default);
                 pass.add(&chunk, since_ms);
             }
