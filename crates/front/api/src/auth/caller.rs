@@ -59,6 +59,8 @@ pub struct Caller {
     pub narrowing: Narrowing,
     /// Who it is, if a rule has admitted her. `token` is then her id, and `name` her name as an author.
     pub person: Option<Arc<Person>>,
+    /// Whether a refusal of this call is in the log already. One call may have 100,000 ids.
+    pub is_refusal_logged: bool,
 }
 
 /// The login of a browser.
@@ -246,7 +248,9 @@ impl Caller {
         }
 
         let Caller { name, role: has, address, .. } = self;
-        tracing::warn!(target: LOG_TARGET, token = name, role = %has, address, needed = %role, what, "a call was refused for its role");
+        if !self.is_refusal_logged {
+            tracing::warn!(target: LOG_TARGET, token = name, role = %has, address, needed = %role, what, "a call was refused for its role");
+        }
 
         if self.person.is_some() {
             let how = match self.credential {

@@ -116,8 +116,10 @@ impl Service {
         let service = self.stale();
 
         let mut entries = Vec::new();
+        let mut asking = caller.clone();
         for given in ids {
-            let found = service.find_to_change(caller, &given, right).await;
+            let found = service.find_to_change(&asking, &given, right).await;
+            asking.is_refusal_logged |= matches!(found, Err(Refused::Forbidden(_)));
             if !keep_going && let Err(refused) = found {
                 return Err(refused);
             }

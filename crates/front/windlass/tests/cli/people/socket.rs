@@ -112,6 +112,19 @@ fn only_a_refused_call_is_logged_as_one() {
 }
 
 #[test]
+fn a_call_that_is_refused_for_many_runs_is_logged_once() {
+    let lab = Lab::admitting_its_group();
+    for _ in 0..3 {
+        done(lab.by("bob", "run -d --hold -- true", ""));
+    }
+    refused(lab.by("ann", "release 1 2 3", ""), "`3`");
+    refused(lab.by("ann", "access ls", ""), "at most a submitter");
+
+    testkit::until("the last refusal is logged", || lab.node.log().contains("needed=admin"));
+    assert_eq!(lab.node.log().matches("refused for its role").count(), 2, "{}", lab.node.log());
+}
+
+#[test]
 fn root_is_admitted_only_by_name() {
     let lab = Lab::start();
     let without_token = || {
