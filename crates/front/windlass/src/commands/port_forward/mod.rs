@@ -168,7 +168,13 @@ async fn listen(local: Option<u16>, remote: u16) -> Result<TcpListener, Failure>
 async fn accept(listener: TcpListener, client: Client, start: ForwardStart) -> Failure {
     let room = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     let spares = Arc::new(Spares::new());
+    let mut was_full = false;
     loop {
+        if room.available_permits() == 0 && !std::mem::replace(&mut was_full, true) {
+            out::note(format!(
+                "{CONNECTIONS_MAX} connections are open; further ones wait until one closes"
+            ));
+        }
         let permit = room.clone().acquire_owned().await;
         let stream = match listener.accept().await {
             Ok((stream, _)) => stream,
