@@ -77,10 +77,10 @@ fn an_invalid_token_is_rejected_with_a_message() {
     --- stderr ---
     windlass: nothing is queued or running; `--all` shows ended runs
     ");
-    let pointers = node.home().path().join("state/windlass/nodes");
-    std::fs::remove_dir_all(pointers).unwrap();
+    // Removing the published token would not do, since the node writes it again.
+    let without_token = node.command(&["ps"]).env("XDG_STATE_HOME", "/nowhere").output().unwrap();
     crate::jobs::refused(
-        node.windlass(&["ps"]),
+        crate::node::CommandOutput(without_token),
         "is admitted by no rule\nhint: ask an admin for `windlass access allow user:",
     );
 }
