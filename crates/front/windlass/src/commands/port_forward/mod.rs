@@ -1,11 +1,10 @@
 //! `windlass port-forward`: brings a port of a running task to the caller's loopback.
 
 mod connection;
-mod spares;
 
 use std::net::Ipv4Addr;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use clap_complete::ArgValueCandidates;
 use client::retry::Retry;
@@ -13,7 +12,6 @@ use client::{Client, Target};
 use connection::Connection;
 use model::{Purpose, TaskState};
 use proto::api::{ForwardOpened, ForwardStart, GetRunRequest};
-use spares::Spares;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 
@@ -167,7 +165,6 @@ async fn listen(local: Option<u16>, remote: u16) -> Result<TcpListener, Failure>
 
 async fn accept(listener: TcpListener, client: Client, start: ForwardStart) -> Failure {
     let room = Arc::new(Semaphore::new(CONNECTIONS_MAX));
-    let spares = Arc::new(Spares::new());
     let mut was_full = false;
     loop {
         if room.available_permits() == 0 && !std::mem::replace(&mut was_full, true) {
@@ -182,9 +179,8 @@ async fn accept(listener: TcpListener, client: Client, start: ForwardStart) -> F
         };
         let client = client.clone();
         let start = start.clone();
-        let spares = spares.clone();
         background::Isolated.spawn("forwarded connection", async move {
-            if let Err(failure) = serve(stream, &client, &spares, start).await {
+            if let Err(failure) = serve(stream, &client, start).await {
                 out::note(printable(&failure.message));
             }
             drop(permit);
@@ -193,24 +189,13 @@ async fn accept(listener: TcpListener, client: Client, start: ForwardStart) -> F
 }
 
 /// Each has a connection of its own to the node, so that a slow one delays no other.
-async fn serve(
-    mut stream: TcpStream,
-    client: &Client,
-    spares: &Spares<Client>,
-    start: ForwardStart,
-) -> Result<(), Failure> {
-    let now = Instant::now();
-    let (client, opened_at) = match spares.take(now) {
-        Some(spare) => spare,
-        None => (client.connect_again().await?, now),
-    };
+async fn serve(mut stream: TcpStream, client: &Client, start: ForwardStart) -> Result<(), Failure> {
+    let client = client.connect_again().await?;
     let opened = Connection::open(&client, start).await;
     let connection = opened.map_err(|status| client.failure("forward a connection", &status))?;
     let _ = stream.set_nodelay(true);
     let (from, to) = stream.split();
-    if connection.pass(from, to, false).await.is_ok() {
-        spares.give_back(client, opened_at);
-    } else {
+    if connection.pass(from, to, false).await.is_err() {
         // So that what has arrived does not pass for all of it.
         let _ = rustix::net::sockopt::set_socket_linger(&stream, Some(Duration::ZERO));
     }
