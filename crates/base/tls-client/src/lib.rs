@@ -7,7 +7,6 @@ use std::io;
 use std::path::Path;
 use std::sync::{Arc, LazyLock};
 
-use rustls::NamedGroup;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, ServerName};
@@ -85,10 +84,7 @@ pub fn roots(certificates: impl IntoIterator<Item = CertificateDer<'static>>) ->
     reason = "`ring` has no post-quantum key exchange, but `aws-lc-rs` builds a large C library"
 )]
 pub fn provider() -> Arc<CryptoProvider> {
-    let mut provider = rustls::crypto::ring::default_provider();
-    // The library begins with P-384, for which `ring` has only slow code. X25519 is as strong as the keys of nodes.
-    provider.kx_groups.sort_by_key(|group| group.name() != NamedGroup::X25519);
-    Arc::new(provider)
+    Arc::new(rustls::crypto::ring::default_provider())
 }
 
 /// The start of every configuration: the cryptography, and the versions of the protocol.
@@ -99,16 +95,4 @@ pub fn builder() -> ConfigBuilder<ClientConfig, WantsVerifier> {
 
 fn config(roots: RootCertStore) -> Arc<ClientConfig> {
     Arc::new(builder().with_root_certificates(roots).with_no_client_auth())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_quick_key_exchange_is_offered_first_and_the_others_remain() {
-        let groups = Vec::from_iter(provider().kx_groups.iter().map(|group| group.name()));
-        assert_eq!(groups[0], NamedGroup::X25519);
-        assert!(groups.contains(&NamedGroup::secp256r1) && groups.contains(&NamedGroup::secp384r1));
-    }
 }

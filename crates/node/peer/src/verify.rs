@@ -49,7 +49,7 @@ pub(crate) fn client(
     expected: Option<NodeId>,
 ) -> Result<Arc<ClientConfig>, rustls::Error> {
     let verifier = Arc::new(PeerVerifier { credentials: credentials.clone(), expected });
-    let config = ClientConfig::builder_with_provider(credentials.provider().clone())
+    let config = ClientConfig::builder_with_provider(for_client(credentials.provider()))
         .with_protocol_versions(&[&TLS13])?
         .dangerous()
         .with_custom_certificate_verifier(verifier.clone())
@@ -119,12 +119,20 @@ pub(crate) fn joiner(
         provider: provider.clone(),
         found: std::sync::Mutex::new(None),
     });
-    let config = ClientConfig::builder_with_provider(provider)
+    let config = ClientConfig::builder_with_provider(for_client(&provider))
         .with_protocol_versions(&[&TLS13])?
         .dangerous()
         .with_custom_certificate_verifier(pinned.clone())
         .with_no_client_auth();
     Ok((finish(config), pinned))
+}
+
+/// Offers only X25519, which is as strong as the keys of nodes. A server of rustls chooses P-384 if it is offered at
+/// all, and `ring` has only slow code for that.
+fn for_client(provider: &CryptoProvider) -> Arc<CryptoProvider> {
+    let mut provider = provider.clone();
+    provider.kx_groups.retain(|group| group.name() == rustls::NamedGroup::X25519);
+    Arc::new(provider)
 }
 
 fn finish(mut config: ClientConfig) -> Arc<ClientConfig> {
@@ -399,4 +407,16 @@ impl ServerCertVerifier for PinnedVerifier {
     }
 
     signatures!(|pinned| &pinned.provider);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_offers_only_the_quick_key_exchange() {
+        let offered = for_client(&tls_client::provider());
+        let groups = Vec::from_iter(offered.kx_groups.iter().map(|group| group.name()));
+        assert_eq!(groups, [rustls::NamedGroup::X25519]);
+    }
 }
