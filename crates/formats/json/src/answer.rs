@@ -36,7 +36,7 @@ impl Purged {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct Version {
     /// The version of its binary.
-    #[schema(example = "0.3.0")]
+    #[schema(example = "0.4.0")]
     pub version: String,
 }
 
@@ -45,7 +45,7 @@ pub struct Version {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct Versions {
     /// The client's version.
-    #[schema(example = "0.3.0")]
+    #[schema(example = "0.4.0")]
     pub version: String,
     /// The highest level of the record format that the client supports.
     #[schema(example = 2)]
@@ -58,7 +58,7 @@ pub struct Versions {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct ServerVersion {
     /// The node's version.
-    #[schema(example = "0.3.0")]
+    #[schema(example = "0.4.0")]
     pub version: String,
     /// The level of the record format that it writes. A binary with a lower level cannot read these
     /// records.

@@ -17,7 +17,7 @@ pub struct ClusterSnapshot {
     #[schema(example = "2026-07-05T12:34:56.789Z")]
     pub taken_at: String,
     /// The version of the node that took it.
-    #[schema(example = "0.3.0")]
+    #[schema(example = "0.4.0")]
     pub version: String,
     /// The level of the record format that is needed to read it.
     #[schema(example = 5)]

@@ -41,7 +41,7 @@ pub struct Node {
     /// Its epoch, which increases each time it is registered anew; 0 if it has no worker.
     pub epoch: u64,
     /// The version of its binary.
-    #[schema(example = "0.3.0")]
+    #[schema(example = "0.4.0")]
     pub version: String,
     /// How it tracks and ends the processes of a task.
     #[schema(example = "cgroup-v2")]

@@ -161,13 +161,13 @@ fn the_version_is_printed_to_stdout() {
     check!(no_node, ["version"], @r"
     exit code: 0
     --- stdout ---
-    client  0.3.0, level [LEVEL]
+    client  0.4.0, level [LEVEL]
     --- stderr ---
     windlass: no node answers at [API]: connection refused
     ");
     check!(no_node, ["--version"], @r"
     exit code: 0
     --- stdout ---
-    windlass 0.3.0 (debug build)
+    windlass 0.4.0 (debug build)
     ");
 }
