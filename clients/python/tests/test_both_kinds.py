@@ -43,16 +43,26 @@ def test_an_edited_module_is_sent_again(executor):
         assert list(pool.map(lambda _: __import__("lab").VALUE, range(4), timeout=60)) == ["new"] * 4
 
 
-def test_a_file_that_a_function_writes_is_kept_or_named(executor):
-    with pytest.warns(UserWarning, match="has written `out/model.txt`, which is deleted"), executor() as pool:
-        pool.submit(save, "out/model.txt").result(60)
+def test_a_file_that_a_function_writes_is_kept(executor):
+    with pytest.warns(UserWarning, match="`out/model.txt` .* `windlass artifact get"), executor() as pool:
+        future = pool.submit(save, "out/model.txt")
+    assert future.run.read("out/model.txt") == b"weights"
+
+
+def test_only_the_artifacts_that_are_listed_are_kept(executor):
     with warnings.catch_warnings(record=True) as said:
         warnings.simplefilter("always", UserWarning)
+        with executor(artifacts=[]) as pool:
+            future = pool.submit(save, "scratch")
+        assert "scratch" not in str(future.run.artifacts())
         with executor(artifacts=["out"]) as pool:
             future = pool.submit(save, "out/model.txt")
     assert future.result() is None and future.run.read("out/model.txt") == b"weights"
     assert not [str(one.message) for one in said if one.category is UserWarning]
-    with pytest.warns(UserWarning, match="`log.txt`"), executor(optional_artifacts=["out"]) as pool:
+    with (
+        pytest.warns(UserWarning, match="`log.txt`, which is deleted"),
+        executor(optional_artifacts=["out"]) as pool,
+    ):
         pool.submit(save, "log.txt").result(60)
 
 

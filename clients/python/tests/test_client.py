@@ -64,6 +64,14 @@ def test_a_list_is_read_across_its_pages(client):
     assert run.wait() and [one["index"] for one in run.elements()] == list(range(1, 2101))
 
 
+def test_a_command_with_files_keeps_what_it_writes(client):
+    Path("train.sh").write_text("echo weights > model")
+    run = client.submit(["sh", "train.sh"], files=["train.sh"])
+    assert run.wait(60) and run.read("model") == b"weights\n"
+    run = client.submit(["sh", "train.sh"], files=["train.sh"], artifacts=[])
+    assert run.wait(60) and not run.artifacts()
+
+
 def test_files_travel_with_a_graph_and_artifacts_come_back(client):
     Path("tools/__pycache__").mkdir(parents=True)
     Path("tools/__pycache__/old").touch()

@@ -13,7 +13,7 @@ import weakref
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, ParamSpec, TypeVar
 
-from . import dask_shuffle, joblib_name, paths
+from . import dask_shuffle, joblib_name, jobs, paths
 from .bundle import Bundle
 from .client import Client
 from .future import Future
@@ -65,6 +65,7 @@ class Executor(concurrent.futures.Executor):
         client = client or Client()
         warm = Settings.of(max_workers, initializer, initargs, max_tasks_per_child, idle_timeout, options)
         check(client, options, is_warm=warm is not None)
+        options = jobs.keeping_changes(options)
         in_container = options.get("image") or options.get("container")
         # Forked processes hash strings alike, and Dask's shuffles rely on it. An image may have its own seed.
         if not in_container or "dask" in sys.modules:

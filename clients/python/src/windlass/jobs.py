@@ -20,6 +20,8 @@ OF_JOB = ("name", "namespace", "labels", "description", "on", "run_as", "retenti
 #: The short names of options, each with the object and the field that it stands for.
 SHORT = {"cpus": ("resources", "cpus"), "memory": ("resources", "memory"), "image": ("container", "image")}
 WITH_DIRECTORY = ("files", "artifacts", "optional_artifacts")
+#: Stands among the artifacts for all new and changed files.
+CHANGED = "@changed"
 #: That of a task which sets none.
 DEFAULT_UMASK = "022"
 
@@ -35,8 +37,17 @@ def of_command(command: Sequence[StrPath], options: Mapping[str, Any]) -> Job:
             task.setdefault(within, {})[field] = task.pop(name)
     if "gpus" in task:
         task.setdefault("resources", {}).setdefault("counted", {})["gpu"] = task.pop("gpus")
+    if task.get("files"):
+        task = keeping_changes(task)
     words = [paths.text(word) if isinstance(word, os.PathLike) else str(word) for word in command]
     return {**job, "tasks": [{**task, "command": words}]}
+
+
+def keeping_changes(options: Mapping[str, Any]) -> dict[str, Any]:
+    """The options of a task in a temporary directory: unless they list artifacts, it keeps what it writes."""
+    if options.get("artifacts") is None and options.get("optional_artifacts") is None:
+        return {**options, "optional_artifacts": [CHANGED]}
+    return dict(options)
 
 
 def prepare(transport: Transport, given: Mapping[str, Any]) -> Job:

@@ -19,6 +19,7 @@ from .errors import (
     TaskError,
     TimedOut,
 )
+from .jobs import CHANGED
 from .remote.calling import VERSION
 from .remote.once import OUTCOME
 from .remote.wire import GOES_ON
@@ -33,7 +34,7 @@ NOT_EXECUTED = (126, 127)
 #: The values, and the exception that has ended them.
 Outcome = tuple[list[Any], BaseException | None]
 
-_WARNED: weakref.WeakSet[Run] = weakref.WeakSet()
+_TOLD: weakref.WeakSet[Run] = weakref.WeakSet()
 
 
 def read(run: Run, element: dict[str, Any]) -> Outcome:
@@ -53,7 +54,7 @@ def read(run: Run, element: dict[str, Any]) -> Outcome:
     versions = head.pop("versions", {})
     notices.show_remote(attempt["node"], head.pop("warnings", ()))
     if written := head.pop("written", None):
-        warn_of_dropped(run, name, written, kept(run, _select(element)))
+        tell_of_written(run, name, written, _select(element))
     if not head and element["state"] != "succeeded":
         return [], TaskError(f"{name} has returned, but then failed: {_summary(element)}")
     return decode(name, head, data, versions)
@@ -87,18 +88,29 @@ def death(run: Run, element: dict[str, Any], versions: Mapping[str, str]) -> Tas
     return ProcessDied(problem + notices.differences(versions))
 
 
-def kept(run: Run, select: str | None) -> list[str]:
-    return [file["path"] for element in run.artifacts(select) for file in element["files"]]
+def tell_of_written(run: Run, name: str, written: list[str], select: str | None) -> None:
+    """Says once for each run where the files of a function are, unless its caller has named them all."""
+    if run in _TOLD:
+        return
+    task = run._first_task
+    wanted = {*task.get("artifacts", ()), *task.get("optional_artifacts", ())} - {OUTCOME}
+    if not wanted:
+        _TOLD.add(run)
+        return
 
-
-def warn_of_dropped(run: Run, name: str, written: list[str], kept: list[str]) -> None:
-    """Warns once for each run."""
-    dropped = sorted(set(written) - set(kept))
-    if dropped and run not in _WARNED:
-        _WARNED.add(run)
-        names = ", ".join(f"`{path}`" for path in dropped[:3]) + (" and more" if dropped[3:] else "")
+    kept = {file["path"] for element in run.artifacts(select) for file in element["files"]}
+    if dropped := sorted(set(written) - kept):
+        _TOLD.add(run)
         hint = f"keep files with `Executor(artifacts=[{dropped[0]!r}])`, or write to a shared path"
-        notices.warn(f"{name} has written {names}, which is deleted when it ends; {hint}")
+        notices.warn(f"{name} has written {_some(dropped)}, which is deleted when it ends; {hint}")
+    elif CHANGED in task.get("optional_artifacts", ()):
+        _TOLD.add(run)
+        hint = f"`windlass artifact get {run.id}` fetches what it has left"
+        notices.warn(f"{name} has written {_some(written)} in a directory of its own; {hint}")
+
+
+def _some(files: list[str]) -> str:
+    return ", ".join(f"`{path}`" for path in files[:3]) + (" and more" if files[3:] else "")
 
 
 def _name(element: dict[str, Any]) -> str:

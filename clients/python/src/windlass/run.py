@@ -2,6 +2,7 @@
 
 import base64
 import contextlib
+import functools
 import http.client
 import json
 import math
@@ -71,6 +72,10 @@ class Run:
     def status(self) -> dict[str, Any]:
         """The run as in `windlass ps --json`, with its `state` and its `counts` of elements."""
         return dict(self._transport.get(self._path)["run"])
+
+    @functools.cached_property
+    def _first_task(self) -> dict[str, Any]:
+        return dict(self._transport.get(self._path)["job"]["tasks"][0])
 
     def wait(self, timeout: float | None = None, *, progress: bool = True) -> End:
         """Waits for the end. After `timeout` seconds it raises `TimeoutError`, and the run goes on."""

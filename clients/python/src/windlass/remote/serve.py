@@ -31,8 +31,6 @@ GREETING_SECONDS = 10
 SILENT_SECONDS_MAX = 2 * wire.SILENT_SECONDS
 #: Connections that have not proved yet who they are.
 STRANGERS_MAX = 32
-#: Looking for new files takes at most this part of the time.
-LOOKING_PART = 0.01
 #: How often a worker checks whether its client is gone, and how many checks in a row must agree.
 CHECK_SECONDS = 0.2
 CHECKS_MIN = 20
@@ -260,7 +258,7 @@ def _for_its_effect(function: Any, *args: Any) -> None:
 
 def main(alone_seconds: str, version: str, *paths: str) -> None:
     calling.prepare(list(paths))
-    written, look_at, kept = calling.Written(), 0.0, Globals()
+    written, kept = calling.Written(), Globals()
     notes, results = Notes(), apart.Results()
     server = _Server(
         os.environ.pop(wire.KEY).encode(), int(os.environ["WINDLASS_PORT"]), float(alone_seconds)
@@ -276,13 +274,9 @@ def main(alone_seconds: str, version: str, *paths: str) -> None:
         confirmed_at = time.monotonic()
         for head, data, has_more in calling.make(version, load, kind == wire.CALL_EACH, buffers=results):
             calling.log(head, after=wire.GOES_ON)
-            now = time.monotonic()
             if kind == wire.INITIALIZE:
                 kept.keep()
-            elif now >= look_at:
-                head["written"] = written.names()
-                look_at = now + (time.monotonic() - now) / LOOKING_PART
-            confirm = has_more and now > confirmed_at + UNCONFIRMED_SECONDS
+            confirm = has_more and time.monotonic() > confirmed_at + UNCONFIRMED_SECONDS
             head.update(notes.take(), more=has_more, confirm=confirm)
             server.answer(head, [*results.take(head), data])
             if confirm:

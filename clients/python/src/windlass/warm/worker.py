@@ -68,7 +68,6 @@ class Worker:
         #: Those of Python and the packages that it has imported.
         self.versions: dict[str, str] = {}
         self.modules: set[str] = set()
-        self._keeps_files = bool(setup.options.get("artifacts") or setup.options.get("optional_artifacts"))
         #: Empty until it is placed.
         self.node = ""
         self._tunnel: Tunnel | None = None
@@ -91,7 +90,7 @@ class Worker:
             if not pause(_pause_after(begun)):
                 return False
         self._started_at = time.monotonic()
-        limit_ms = self._transport.get(f"/runs/{self.run.id}")["job"]["tasks"][0]["timeout_ms"]
+        limit_ms = self.run._first_task["timeout_ms"]
         self._limit_seconds = limit_ms / 1000 if limit_ms else math.inf
         return True
 
@@ -139,8 +138,6 @@ class Worker:
         self.versions = head.get("versions", self.versions)
         self.modules.update(head.get("imported", ()))
         notices.show_remote(self.node, head.get("warnings", ()))
-        if head.get("written") and not self._keeps_files:
-            outcome.warn_of_dropped(self.run, self.name, head["written"], kept=[])
 
     def is_fit(self) -> bool:
         """Whether it should get another call. One that has died meanwhile must not make that call fail."""
@@ -164,9 +161,10 @@ class Worker:
         with contextlib.suppress(Ended, Overdue):
             [(head, _, _)] = self.ask(wire.STOP, Pickled(), GREETING_SECONDS)
             with contextlib.suppress(TimeoutError):
-                self.run.wait(self._transport.patience if not self._keeps_files else None, progress=False)
-            if self._keeps_files:
-                outcome.warn_of_dropped(self.run, self.name, head["written"], outcome.kept(self.run, None))
+                # Storing its files may take long.
+                self.run.wait(None if head["written"] else self._transport.patience, progress=False)
+            if head["written"]:
+                outcome.tell_of_written(self.run, self.name, head["written"], None)
 
     def end(self) -> None:
         """Returns when its run has ended."""
@@ -313,6 +311,6 @@ def _options(given: Mapping[str, Any], key: str) -> dict[str, Any]:
         "labels": {**options["labels"], WORKER_LABEL: "true"},
         "secrets": {**values, wire.KEY: key},
         "process": {**(options.get("process") or {}), "port": True},
-        "optional_artifacts": kept or None,
+        "optional_artifacts": kept,
         "on_lost": "fail",
     }
