@@ -106,8 +106,13 @@ impl Id {
         select: Option<&str>,
         ids: Option<Vec<String>>,
     ) -> Result<Targets, Problem> {
-        let Some(ids) = ids else { return Ok(Targets::One(self.select(select))) };
-        let problem = if self.0 != "-" {
+        let is_for_list = self.0 == "-";
+        if ids.is_none() && !is_for_list {
+            return Ok(Targets::One(self.select(select)));
+        }
+
+        let ids = ids.unwrap_or_default();
+        let problem = if !is_for_list {
             "needs `-` in the path, in place of a run"
         } else if select.is_some() {
             "cannot be combined with a part of a run; write the part into each id"

@@ -167,6 +167,7 @@ fn rest_takes_a_list_in_place_of_the_run() {
         ("/v1/runs/1/cancel", json!({ "ids": ["2"] }), "needs `-` in the path"),
         ("/v1/runs/-/cancel", json!({ "ids": ["2"], "select": "main" }), "cannot be combined"),
         ("/v1/runs/-/cancel", json!({ "ids": [] }), "must not be empty"),
+        ("/v1/runs/-/cancel", json!({}), "must not be empty"),
         ("/v1/runs/-/cancel", json!({ "ids": vec!["2"; 100_001] }), "1 to 100000 are allowed"),
     ] {
         let problem = post(path, body).with(422).to_string();
