@@ -14,7 +14,7 @@ pub struct SetSecret {
     /// Whether the value is replaced by `***` in the output of tasks that get it, and refused in results. It
     /// must have at least 4 bytes then. With `null`, a new secret is masked, and another keeps its setting.
     pub mask: Option<bool>,
-    /// The owner of a new secret; `null` for the caller. Only operators may name another.
+    /// The owner that it has or gets; `null` for the caller. Only operators may name another.
     pub owner: Option<String>,
     /// A human-readable reason.
     #[schema(max_length = 1000)]

@@ -301,13 +301,9 @@ impl Caller {
         if self.owner == owner || self.may_change_all() {
             return Ok(());
         }
-        // Owners such as `oidc:ann@example.org` have characters that names cannot have.
-        let person = self.owner.rsplit(':').next().unwrap_or_default();
-        let suffix: String = person.chars().take_while(char::is_ascii_alphanumeric).collect();
-        let other_name = format!("{name}-{}", if suffix.is_empty() { "2" } else { &suffix });
         Err(Refused::Forbidden(Hinted::new(
             format!("the name `{name}` is taken by a {kind} of another user, `{owner}`"),
-            remedy(&other_name),
+            remedy(&other_name(name, &self.owner)),
         )))
     }
 
@@ -437,6 +433,14 @@ impl Caller {
             }
         }
     }
+}
+
+/// A name that `owner` could use in place of one that is taken.
+pub(crate) fn other_name(name: &str, owner: &str) -> String {
+    // Owners such as `oidc:ann@example.org` have characters that names cannot have.
+    let person = owner.rsplit(':').next().unwrap_or_default();
+    let suffix: String = person.chars().take_while(char::is_ascii_alphanumeric).collect();
+    format!("{name}-{}", if suffix.is_empty() { "2" } else { &suffix })
 }
 
 #[cfg(test)]

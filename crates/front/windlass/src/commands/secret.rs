@@ -63,7 +63,7 @@ struct SetArgs {
     /// This is for a value that is no password, such as a user name. It stays so when the value is set again.
     #[arg(long, conflicts_with = "mask")]
     no_mask: bool,
-    /// Owner of a new secret (default: you)
+    /// Owner of the secret (default: you)
     #[arg(long, value_name = "USER", default_value = "", hide_default_value = true)]
     owner: String,
     /// Record a reason in the audit log

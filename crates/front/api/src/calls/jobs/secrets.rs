@@ -6,7 +6,7 @@ use node_services::Refused;
 use proto::api::*;
 use proto::record::NamedSecret;
 
-use crate::auth::caller::Caller;
+use crate::auth::caller::{Caller, other_name};
 use crate::calls::Service;
 use crate::reply::refusal::invalid;
 
@@ -22,12 +22,17 @@ impl Service {
         if wanted.len() > NAME_BYTES_MAX || wanted.contains(char::is_control) {
             return Err(invalid("owner: must be at most 200 bytes without control characters"));
         }
+        let own = caller.owner_acting_as(&because.actor.to_string());
         let owner = match self.secret(&name).await? {
             Some(secret) => {
                 caller.require_own_secret(&name, &secret.owner)?;
+                // An operator may not know that the name is taken, and its owner could read the value.
+                if wanted.is_empty() && secret.owner != own {
+                    return Err(name_taken(&name, &secret.owner, &own));
+                }
                 secret.owner
             }
-            None if wanted.is_empty() => caller.owner_acting_as(&because.actor.to_string()),
+            None if wanted.is_empty() => own,
             None => wanted.clone(),
         };
         caller.require_owner(&owner, "set another user's secret")?;
@@ -70,6 +75,16 @@ impl Service {
     async fn secret(&self, name: &str) -> Result<Option<SecretStatus>, Refused> {
         Ok(self.handle.state().view().await?.state.secrets().get(name).map(status))
     }
+}
+
+fn name_taken(name: &str, owner: &str, own: &str) -> Refused {
+    Refused::Conflict(Hinted::new(
+        format!("the name `{name}` is taken by a secret of another user, `{owner}`"),
+        format!(
+            "give yours another name, such as `{}`; to change theirs, add `--owner {owner}`",
+            other_name(name, own)
+        ),
+    ))
 }
 
 fn status(secret: &NamedSecret) -> SecretStatus {

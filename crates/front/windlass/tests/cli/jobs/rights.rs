@@ -1,6 +1,6 @@
 //! Who may change and start jobs, and whose rights a schedule has.
 
-use super::{FAR, apply, done, refused, run_tick, set_secret, write};
+use super::{FAR, apply, done, line, refused, run_tick, set_secret, write};
 use crate::node::{CommandOutput, Home, Node};
 
 /// Creates a token, and returns a function that runs commands with it.
@@ -150,4 +150,20 @@ fn waiting_for_a_job_gives_neither_owner_rights_over_the_other() {
     refused(bob("schedule mark load 2026-01-01 --reason done"), "another user's job");
     done(ann("schedule mark load 2026-01-01 --reason done"));
     done(ann("job rm load"));
+}
+
+#[test]
+fn an_operator_sets_the_secret_of_another_owner_only_by_naming_them() {
+    let node = Home::new().up();
+    let bob = caller(&node, "bob --role submitter --run-as @node");
+    let operator = caller(&node, "operator --role operator --run-as @node");
+    write(&node, "value", "sesame");
+    let set = "secret set key --file value";
+    done(bob(set));
+
+    refused(operator(set), "`key-operator`; to change theirs, add `--owner bob`");
+    refused(line(&node, set), "`key-ann`; to change theirs, add `--owner bob`");
+    refused(operator(&format!("{set} --owner cy")), "belongs to `bob`");
+    done(operator(&format!("{set} --owner bob")));
+    assert_eq!(line(&node, "secret ls --json").json()["secrets"][0]["owner"], "bob");
 }

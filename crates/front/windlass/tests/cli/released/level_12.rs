@@ -6,7 +6,7 @@ use testkit::etcd::Etcd;
 
 use super::*;
 use crate::jobs::hook::Hook;
-use crate::jobs::{line, read, set_secret, write};
+use crate::jobs::{line, read, write};
 use crate::node::until;
 use crate::rest::client::Call;
 
@@ -58,7 +58,8 @@ pub(super) fn goes_on(home: Home, mut expected: Value, more: &[&str]) -> Node {
 
     // The end of a problem is reported only after a lease, which passes meanwhile.
     let hook = Hook::new();
-    set_secret(&node, "alert-url", &hook.url);
+    write(&node, "url", &hook.url);
+    done(line(&node, "secret set alert-url --file url --owner root"));
     std::fs::remove_file(node.home().path().join("sick")).unwrap();
 
     tokens_keep_their_limits(&node);
@@ -153,7 +154,7 @@ fn triggers_go_on(node: &Node) {
 
     // The watch prints this secret.
     write(node, "keys", "a.csv köln.csv new.csv");
-    done(line(node, "secret set files --no-mask --file keys"));
+    done(line(node, "secret set files --no-mask --file keys --owner root"));
     done(line(node, "trigger resume incoming"));
     until(|| line(node, "logs incoming").stdout().contains("loads new.csv"));
     let runs = line(node, "ps --all --json incoming").json();
