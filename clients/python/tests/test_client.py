@@ -104,6 +104,15 @@ def test_a_registered_job_is_started_with_parameters(client):
     assert (text(run), client.run("greet").id) == (b"Ann\n", run.id)
 
 
+def test_the_job_of_another_owner_is_replaced_only_if_that_is_named(client):
+    job = {"name": "shared", "tasks": [{"command": ["true"]}]}
+    client.apply({**job, "owner": "colleague"})
+    changed = {**job, "description": "changed"}
+    with pytest.raises(Refused, match="a job of another user"):
+        client.apply(changed)
+    assert client.apply(changed, owner="colleague") == 2
+
+
 def test_a_marked_tick_is_left_out_of_a_backfill(client):
     client.apply({"name": "leap", "schedule": "0 6 29 2 *", "tasks": [{"command": ["true"]}]})
     assert len(client.mark("leap", "2020-02-29", reason="done elsewhere")) == 1

@@ -66,9 +66,12 @@ class Client:
         jobs.pass_on_umask(prepared)
         return self._submitted(self._transport.post("/runs", prepared, headers))
 
-    def apply(self, job: Mapping[str, Any]) -> int:
-        """Registers a job with its schedules, and returns its version."""
-        applied = self._transport.post("/jobs", self._prepare(job), actor=self._actor)
+    def apply(self, job: Mapping[str, Any], *, owner: str | None = None) -> int:
+        """Registers a job with its schedules, and returns its version.
+
+        To replace the job of another owner, an operator has to name that `owner`.
+        """
+        applied = self._transport.post("/jobs", self._prepare(job), actor=self._actor, owner=owner)
         return int(applied["jobs"][0]["version"])
 
     def start(

@@ -89,6 +89,8 @@ pub(crate) struct Registration {
     pub(crate) dry_run: bool,
     pub(crate) reason: String,
     pub(crate) source: Source,
+    /// Another owner whose jobs it may replace.
+    pub(crate) owner: Option<String>,
 }
 
 impl Registration {
@@ -130,6 +132,7 @@ impl Registration {
             actor: user::actor(),
             source: self.source.source.clone().unwrap_or_default(),
             prune: self.source.prune,
+            owner: self.owner.clone().unwrap_or_default(),
         };
         match client.jobs().apply_jobs(request).await {
             Ok(answer) => Ok(answer.into_inner()),

@@ -59,6 +59,8 @@ pub(super) struct Apply {
     if_version: Option<u64>,
     /// A name for where the job comes from. If omitted, it keeps the source that it has.
     source: Option<String>,
+    /// Another owner whose job an operator means to replace. A new job still belongs to the caller.
+    owner: Option<String>,
     /// A human-readable reason.
     reason: Option<String>,
     /// Who makes the request, as `user:NAME`. Only used with the token of the data directory.
@@ -71,7 +73,7 @@ pub(super) struct Apply {
 #[utoipa::path(post, path = "/v1/jobs", tag = "jobs", operation_id = "apply_job", params(Apply),
     request_body(description = "A job file", content((Object = "application/json"), (Object = "application/yaml"))),
     responses((status = 200, description = "The version of the job", body = AppliedJobs),
-        (status = 409, description = "The job has another version, or a control node has an older one of Windlass", body = super::Problem, content_type = "application/problem+json"),
+        (status = 409, description = "The job has another version or owner, or a control node has an older one of Windlass", body = super::Problem, content_type = "application/problem+json"),
         (status = 507, description = "There is not enough disk space", body = super::Problem, content_type = "application/problem+json")))]
 pub(super) async fn apply(
     State(rest): State<Rest>,
@@ -91,6 +93,7 @@ pub(super) async fn apply(
         jobs: vec![job],
         source: params.source.unwrap_or_default(),
         prune: false,
+        owner: params.owner.unwrap_or_default(),
         dry_run: params.dry_run.unwrap_or_default(),
         reason: params.reason.unwrap_or_default(),
         actor: params.actor.unwrap_or_default(),

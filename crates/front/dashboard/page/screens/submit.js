@@ -1,9 +1,9 @@
 // Submits a command or a job file, with its plan beside it. Nothing of a job is taken from the address.
 
-import { get, Problem, post, postFile } from "../lib/api.js";
+import { Problem, post, postFile } from "../lib/api.js";
 import { count } from "../lib/format.js";
 import { useLive, useSettled } from "../lib/live.js";
-import { login } from "../lib/login.js";
+import { hasRole, login } from "../lib/login.js";
 import { go, link } from "../lib/route.js";
 import { useSending, withLabels } from "../parts/action.js";
 import { Code, Empty, Failure, Field, Heading, Loaded, Section, State, Tabs, Time, Warnings } from "../parts/basics.js";
@@ -47,30 +47,28 @@ function fileOf({ script, name, array, cpus, gpus, memory, timeout, retries, ima
   return script?.trim() ? JSON.stringify({ ...given({ name }), tasks: [task] }) : "";
 }
 
-/** What `windlass plan` says of a file. */
-async function planRegistration(file) {
-  const { answer, warnings } = await postFile(["jobs"], file, { query: { dry_run: true } });
+/** What `windlass plan` says of a file. `owner` is another one whose job it may replace. */
+async function planRegistration(file, owner) {
+  const { answer, warnings } = await postFile(["jobs"], file, { query: { dry_run: true, owner } });
   const [job] = answer.jobs;
   const paused = (job.paused ?? []).map(({ id }) => `the schedule \`${id}\` stays paused`);
-  const owner = job.changed && job.version > 1 && (await get(["jobs", job.name])).job.owner;
-  const foreign = owner && owner !== login.value.owner ? [`it replaces the job \`${job.name}\` of ${owner}`] : [];
-  return { job, warnings: [...foreign, ...warnings, ...(job.warnings ?? []), ...paused] };
+  return { job, warnings: [...warnings, ...(job.warnings ?? []), ...paused] };
 }
 
 /** Registers a file only if its warnings are among those `shown`, which they are not right after a change. */
-async function register(file, shown = []) {
-  const { warnings } = await planRegistration(file);
+async function register(file, owner, shown = []) {
+  const { warnings } = await planRegistration(file, owner);
   if (warnings.some((text) => !shown.includes(text))) {
     throw new Problem(409, { detail: "Nothing was registered yet. Read the warnings, and press Register again." });
   }
-  return (await post(["jobs"], file)).jobs[0].name;
+  return (await post(["jobs"], file, { query: { owner } })).jobs[0].name;
 }
 
 /** A file may be fit to be registered, although it cannot run once. */
-async function plan(file, isFile) {
+async function plan(file, isFile, owner) {
   if (!file.trim()) return null;
   if (!isFile) return post(["plan"], file).catch(inForm);
-  const [once, applied] = await Promise.allSettled([post(["plan"], file), planRegistration(file)]);
+  const [once, applied] = await Promise.allSettled([post(["plan"], file), planRegistration(file, owner)]);
   const { job, warnings } = applied.value ?? {};
   if (!job && once.reason) throw once.reason;
   return { tasks: once.value?.tasks ?? [], refusal: once.reason, job, warnings };
@@ -117,7 +115,8 @@ function FileFields({ draft }) {
   return html`<label class="field long">
       <span>Job file</span><textarea name="file" rows="16" required spellcheck=${false} placeholder=${EXAMPLE} defaultValue=${draft.file} />
     </label>
-    <${Field} label="Or open one" type="file" accept=".yaml,.yml,.json" onChange=${open} wide />`;
+    <${Field} label="Or open one" type="file" accept=".yaml,.yml,.json" onChange=${open} wide />
+    ${hasRole("operator") && html`<${Field} label="Replace the job of" name="owner" hint="Its owner, if that is somebody else." defaultValue=${draft.owner} wide />`}`;
 }
 
 function Form({ isFile }) {
@@ -125,14 +124,17 @@ function Form({ isFile }) {
   const [draft] = useState(drafts.get(isFile) ?? {});
   const [typed, setTyped] = useState(textOf(draft));
   const file = useSettled(typed);
-  const live = useLive(() => plan(file, isFile), [file]);
+  const [typedOwner, setTypedOwner] = useState(draft.owner);
+  const owner = useSettled(typedOwner);
+  const live = useLive(() => plan(file, isFile, owner), [file, owner]);
   const { onSubmit, error, isBusy } = useSending(async (values, key) => {
-    if (values.register) go(["jobs", await register(textOf(values), live.data?.warnings)]);
+    if (values.register) go(["jobs", await register(textOf(values), values.owner, live.data?.warnings)]);
     else go(["runs", (await post(["runs"], textOf(values), { key }).catch(isFile ? undefined : inForm)).run]);
   });
   function onInput({ currentTarget }) {
     drafts.set(isFile, Object.fromEntries(new FormData(currentTarget)));
     setTyped(textOf(drafts.get(isFile)));
+    setTypedOwner(drafts.get(isFile).owner);
   }
   return html`<div class="columns even">
     <form onSubmit=${onSubmit} onInput=${onInput}>

@@ -34,6 +34,9 @@ pub(crate) struct Args {
     source: register::Source,
     #[command(flatten)]
     environment: register::Environment,
+    /// Also replace jobs that belong to NAME; new jobs are yours
+    #[arg(long, value_name = "NAME")]
+    owner: Option<String>,
     /// Record a reason with the version
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     reason: String,
@@ -43,12 +46,13 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
-    let Args { files, if_version, source, environment, reason, json } = args;
+    let Args { files, if_version, source, environment, owner, reason, json } = args;
     let source = environment.source(source);
     source.check(&files)?;
     let files = JobFile::read_all(&files, &environment.options())?;
     let mut client = Client::connect(&target).await?;
-    let mut registration = Registration { if_version, reason, source, ..Registration::default() };
+    let mut registration =
+        Registration { if_version, reason, source, owner, ..Registration::default() };
     registration.add(&mut client, &files).await?;
     let applied = registration.send_and_prune(&client).await;
     let ApplyJobsResponse { jobs, removed } =

@@ -35,6 +35,9 @@ pub(crate) struct Args {
     source: register::Source,
     #[command(flatten)]
     environment: register::Environment,
+    /// Also replace jobs that belong to NAME; new jobs are yours
+    #[arg(long, value_name = "NAME")]
+    owner: Option<String>,
     /// Print JSON
     #[arg(long)]
     json: bool,
@@ -49,7 +52,8 @@ async fn plan(args: Args, target: Target) -> Result<u8, Failure> {
     let files = JobFile::read_all(&args.files, &args.environment.options())?;
     let mut client = Client::connect(&target).await?;
     let source = args.environment.source(args.source);
-    let mut registration = Registration { dry_run: true, source, ..Registration::default() };
+    let mut registration =
+        Registration { dry_run: true, source, owner: args.owner, ..Registration::default() };
     registration.add(&mut client, &files).await?;
     let planned = registration.send_and_prune(&client).await;
     let ApplyJobsResponse { jobs: planned, removed } =

@@ -34,16 +34,27 @@ impl Service {
         caller: &Caller,
         request: ApplyJobsRequest,
     ) -> Result<ApplyJobsResponse, Refused> {
-        let ApplyJobsRequest { jobs: sent, dry_run, reason, actor, source, prune } = request;
+        let ApplyJobsRequest {
+            jobs: sent,
+            dry_run,
+            reason,
+            actor,
+            source,
+            prune,
+            owner: named_owner,
+        } = request;
         caller.require_role(Role::Submitter, "apply a job")?;
         let because = caller.cause(&actor, reason)?;
 
         let mut jobs = decode::jobs(sent)?;
         let view = self.handle.state().view().await?;
-        rights::authorize_jobs(caller, &view, &because.actor.to_string(), &mut jobs)?;
+        let actor = because.actor.to_string();
+        let applying =
+            rights::Applying { actor: &actor, named_owner: &named_owner, source: &source };
+        rights::authorize_jobs(caller, &view, applying, &mut jobs)?;
         let mut warnings = sources::assign(&view, &mut jobs, &source)?;
 
-        let owner = caller.owner_acting_as(&because.actor.to_string());
+        let owner = caller.owner_acting_as(&actor);
         if prune && let Some(at) = jobs.iter().position(|job| job.definition.job.owner != owner) {
             let JobDefinition { job, .. } = &jobs[at].definition;
             warnings[at] = Some(format!(

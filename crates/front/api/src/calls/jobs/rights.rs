@@ -12,18 +12,28 @@ use node_services::{JobToApply, Refused, View};
 use proto::api::RegisteredRun;
 
 use super::receivers::Receivers;
-use crate::auth::caller::Caller;
+use crate::auth::caller::{Caller, other_name};
 use crate::calls::convert;
+
+/// What a request says about all of its jobs.
+#[derive(Clone, Copy)]
+pub(super) struct Applying<'a> {
+    pub(super) actor: &'a str,
+    /// Another owner whose jobs it means to replace; empty for none.
+    pub(super) named_owner: &'a str,
+    /// Empty for none.
+    pub(super) source: &'a str,
+}
 
 /// Gives each job its owner and its user, and checks what it refers to.
 pub(super) fn authorize_jobs(
     caller: &Caller,
     view: &View,
-    actor: &str,
+    applying: Applying<'_>,
     jobs: &mut [JobToApply],
 ) -> Result<(), Refused> {
     for JobToApply { definition, .. } in jobs.iter_mut() {
-        assign_owner_and_user(caller, view, actor, definition)?;
+        assign_owner_and_user(caller, view, applying, definition)?;
         for alert in definition.schedules.iter_mut().flat_map(|schedule| &mut schedule.alerts) {
             alert.author = Default::default();
         }
@@ -50,30 +60,47 @@ pub(super) fn authorize_jobs(
 fn assign_owner_and_user(
     caller: &Caller,
     view: &View,
-    actor: &str,
+    applying: Applying<'_>,
     definition: &mut JobDefinition,
 ) -> Result<(), Refused> {
+    let Applying { actor, named_owner, source } = applying;
     let registered = view.state.jobs().get(&definition.id());
     let job = &mut definition.job;
-    job.owner = match registered {
-        // A job keeps its owner if an operator changes it.
-        Some(registered) => {
-            caller.require_own_name("job", &job.name, &registered.owner, |other| {
-                format!(
-                    "give yours another name, with `--name {other}` or `name: {other}` in its file"
-                )
-            })?;
-            // The owner's token may have chosen the user. A file that names none must not run
-            // with more rights because somebody else applies it.
-            if job.run_as.is_empty() && caller.owner_acting_as(actor) != *registered.owner {
-                job.run_as = registered.current().definition().job.run_as;
-            }
-            registered.owner.to_string()
-        }
-        None if job.owner.is_empty() => caller.owner_acting_as(actor),
-        None => caller.resolve_owner(&job.owner),
+    job.owner = if job.owner.is_empty() {
+        caller.owner_acting_as(actor)
+    } else {
+        caller.resolve_owner(&job.owner)
     };
+    let Some(registered) = registered else { return convert::accept_job(caller, job) };
+
+    let owner = registered.owner.to_string();
+    caller.require_own_name("job", &job.name, &owner, rename_hint)?;
+    // An operator may not know that the name is taken, and its owner would read and control the new job.
+    let is_meant = job.owner == owner
+        || named_owner == owner
+        || (!source.is_empty() && registered.current().definition().source == source);
+    if !is_meant {
+        return Err(Refused::Conflict(Hinted::new(
+            format!("the name `{}` is taken by a job of another user, `{owner}`", job.name),
+            format!(
+                "{}; to replace theirs, use `windlass apply --owner {owner}`",
+                rename_hint(&other_name(&job.name, &job.owner))
+            ),
+        )));
+    }
+
+    // The owner's token may have chosen the user. A file that names none must not run
+    // with more rights because somebody else applies it.
+    if job.run_as.is_empty() && caller.owner_acting_as(actor) != owner {
+        job.run_as = registered.current().definition().job.run_as;
+    }
+    // A job keeps its owner if an operator changes it.
+    job.owner = owner;
     convert::accept_job(caller, job)
+}
+
+fn rename_hint(other: &str) -> String {
+    format!("give yours another name, with `--name {other}` or `name: {other}` in its file")
 }
 
 /// The fault of a registered job that sets a field which only a single run may have.

@@ -94,7 +94,7 @@ fn a_schedule_has_the_rights_of_its_author_while_the_token_is_valid() {
     assert!(listed.contains("j is paused (token-revoked)"), "{listed}");
     refused(node.windlass(&["schedule", "resume", "j"]), "apply");
     refused(node.windlass(&["schedule", "run", "j"]), "no longer valid");
-    done(node.windlass(&["apply", "job.yaml"]));
+    done(line(&node, "apply job.yaml --owner author"));
     assert!(!done(node.windlass(&["schedule", "ls"])).contains("paused"));
     assert_eq!(done(node.windlass(&["run", "j"])), "nobody\n", "it keeps its user");
 }
@@ -115,7 +115,8 @@ fn what_an_admin_adds_to_a_job_is_out_of_its_owners_reach() {
     done(bob("apply page.yaml j.yaml"));
 
     for (changed, why) in [(page("root", ""), "`root`"), (page("nobody", "A=admins"), "`admins`")] {
-        apply(&node, &changed);
+        write(&node, "page.yaml", &changed);
+        done(line(&node, "apply page.yaml --owner bob"));
         done(run_tick(&node, "page"));
         done(bob("schedule pause page"));
         let ways = ["run page", "rerun page", "schedule run page", "schedule resume page"];
@@ -166,4 +167,33 @@ fn an_operator_sets_the_secret_of_another_owner_only_by_naming_them() {
     refused(operator(&format!("{set} --owner cy")), "belongs to `bob`");
     done(operator(&format!("{set} --owner bob")));
     assert_eq!(line(&node, "secret ls --json").json()["secrets"][0]["owner"], "bob");
+}
+
+#[test]
+fn an_operator_replaces_the_job_of_another_owner_only_by_its_owner_or_source() {
+    let node = Home::new().up();
+    let [bob, cy] =
+        ["bob", "cy"].map(|name| caller(&node, &format!("{name} --role submitter --run-as @node")));
+    let operator = caller(&node, "operator --role operator --run-as @node");
+    write(&node, "job.yaml", &job(""));
+    done(bob("apply job.yaml --source repo"));
+    write(&node, "job.yaml", &job("labels: {changed: yes}"));
+
+    for change in [
+        "apply job.yaml",
+        "plan job.yaml",
+        "apply job.yaml --owner cy",
+        "apply job.yaml --source other",
+        "run --cron @yearly --name j -- true",
+    ] {
+        refused(operator(change), "`name: j-operator` in its file; to replace theirs");
+        refused(line(&node, change), "`windlass apply --owner bob`");
+    }
+    refused(cy("apply job.yaml --owner bob --source repo"), "another user");
+
+    assert!(operator("plan job.yaml --owner bob").stdout().contains("would be version 2"));
+    assert!(done(operator("apply job.yaml --owner bob")).contains("version 2"));
+    write(&node, "job.yaml", &job(""));
+    assert!(done(operator("apply job.yaml --source repo")).contains("version 3"));
+    assert_eq!(line(&node, "job ls --json").json()["jobs"][0]["owner"], "bob");
 }

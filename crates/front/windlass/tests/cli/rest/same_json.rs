@@ -58,6 +58,6 @@ fn rest_and_the_command_line_show_the_same_job_without_its_secrets() {
         let plan = post(node, "/v1/jobs?dry_run=true", &job);
         let diff = plan["jobs"][0]["diff"].as_str().unwrap();
         assert!(diff.contains(line) && !diff.contains(SECRET), "{diff}");
-        assert_eq!(plan, shown(&["plan", "job.json"]));
+        assert_eq!(plan, shown(&["plan", "job.json", "--owner", "api"]));
     }
 }
