@@ -182,6 +182,14 @@ impl Registration {
     }
 }
 
+/// The refusal to replace a job that probably has nothing but its name in common with the new one.
+pub(crate) fn name_taken(id: &str, which: &str) -> Failure {
+    Failure::new(format!("the name `{id}` is taken by a job that {which}; nothing is registered"))
+        .hint(format!(
+            "give the new job another name, or first remove the old one with `windlass job rm {id}`"
+        ))
+}
+
 /// Prints what was applied.
 pub(crate) fn print(applied: &[AppliedJob], json: bool) -> Result<(), Failure> {
     if json {

@@ -10,9 +10,13 @@ use tonic::Code;
 
 use super::report::Report;
 use crate::failure::Failure;
-use crate::register::Registration;
+use crate::register::{Registration, name_taken};
 use crate::transfer;
 use crate::user;
+
+/// The reasons of the versions that an import makes. Nothing else that is stored tells them from others.
+const REASON: &str = "import";
+const REASON_BEFORE_PAUSE: &str = "import, until it is paused";
 
 /// Registers the jobs of an import.
 pub(super) async fn all(
@@ -32,7 +36,7 @@ pub(super) async fn all(
     Ok(applied)
 }
 
-/// Completes the jobs with their uploads and their nodes.
+/// Completes the jobs with their uploads and their nodes, and checks what they would replace.
 pub(super) async fn prepare(
     client: &mut Client,
     report: &mut Report,
@@ -43,7 +47,45 @@ pub(super) async fn prepare(
     if report.import.jobs.iter().any(|job| job.needs_node) {
         pin(client, report).await?;
     }
+    check_replaced(client, report).await?;
     Ok(registration(report, false))
+}
+
+/// Fails if a job would change one that was written or edited by hand, or that runs as another user.
+async fn check_replaced(client: &Client, report: &Report) -> Result<(), Failure> {
+    let decode = |job: proto::job::Definition| JobDefinition::try_from(job).ok();
+    let planned = send(client, report, &registration(report, true)).await?;
+    for AppliedJob { job: id, before, after, .. } in planned.into_iter().filter(|job| job.changed) {
+        let Some((before, after)) = before.and_then(decode).zip(after.and_then(decode)) else {
+            continue;
+        };
+        if !is_imported(client, &id).await? {
+            return Err(name_taken(&id, "was written or edited by hand"));
+        }
+
+        let old_user = before.job.run_as;
+        let new_user = after.job.run_as;
+        if old_user == new_user {
+            continue;
+        }
+        if !old_user.is_empty() {
+            return Err(name_taken(&id, &format!("runs as `{old_user}`")));
+        }
+        // The imports of 0.3.0 named no user for the importer's own jobs.
+        if new_user != users::User::own().name {
+            return Err(name_taken(&id, "runs as the node's own user"));
+        }
+    }
+    Ok(())
+}
+
+/// Whether an import has made the current version of a job.
+async fn is_imported(client: &Client, id: &str) -> Result<bool, Failure> {
+    let answer = client.jobs().get_job(GetJobRequest { job: id.to_owned() }).await;
+    let answer = answer.map_err(|status| client.failure(&format!("look for `{id}`"), &status))?;
+    let current = answer.into_inner().versions.into_iter().next().unwrap_or_default();
+    let reason = current.because.unwrap_or_default().reason;
+    Ok(reason == REASON || reason == REASON_BEFORE_PAUSE)
 }
 
 /// Fails if the cluster would refuse a job, or if the node to which it is pinned cannot run it now.
@@ -63,7 +105,7 @@ pub(super) async fn check_node(client: &Client, report: &Report) -> Result<(), F
 
 fn registration(report: &Report, dry_run: bool) -> Registration {
     let definitions = report.import.jobs.iter().map(|job| job.definition.clone()).collect();
-    Registration { definitions, dry_run, reason: "import".to_owned(), ..Registration::default() }
+    Registration { definitions, dry_run, reason: REASON.to_owned(), ..Registration::default() }
 }
 
 async fn send(
@@ -212,7 +254,7 @@ async fn pause(client: &Client, report: &Report) -> Result<(), Failure> {
             for schedule in &mut held.schedules {
                 schedule.exclude = vec!["* * * * *".to_owned()];
             }
-            let reason = "import, until it is paused".to_owned();
+            let reason = REASON_BEFORE_PAUSE.to_owned();
             let first = Registration { definitions: vec![held], reason, ..Registration::default() };
             first.send(client).await.map_err(failed)?;
         }

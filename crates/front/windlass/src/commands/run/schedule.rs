@@ -1,12 +1,16 @@
 //! The flags with which `run` registers its command with a schedule, instead of running it now.
 
+use std::collections::BTreeSet;
+
 use calendar::Zone;
 use clap_complete::ArgValueCandidates;
 use client::Client;
 use model::definition::{Alert, CatchUp, CatchUpPolicy, Overlap, Timing};
 use model::job::Fault;
 use model::{JobDefinition, JobSpec, ScheduleSpec, text};
+use proto::api::AppliedJob;
 use timetable::{Timetable, Zones};
+use tonic::Status;
 
 use super::flag_names;
 use crate::failure::Failure;
@@ -19,7 +23,7 @@ use crate::{job_file, zone};
 pub(super) struct ScheduleArgs {
     /// Register a job that runs at the times of EXPR: `'30 2 * * *'`
     ///
-    /// It needs `--name`, and replaces the job of that name. `windlass help schedules` explains the syntax.
+    /// It needs `--name`, and replaces your job of that name, unless that is pinned to other nodes. `windlass help schedules` explains the syntax.
     #[arg(long, value_name = "EXPR", group = "timing")]
     cron: Option<String>,
     /// Register a job that runs at this interval: `90s`
@@ -123,9 +127,12 @@ pub(super) async fn register(
     let tied = jobfile::tied_task_warning(&definition, "add `--pending-timeout TIME`");
 
     let registration = Registration { definitions: vec![definition], ..Registration::default() };
-    let applied = registration.send(client).await;
-    let applied = applied
-        .map_err(|status| registration.failure(client, &status, |_, fault| by_flag(fault)))?;
+    let failed = |status: Status| registration.failure(client, &status, |_, fault| by_flag(fault));
+    let plan = Registration { dry_run: true, ..registration.clone() };
+    for planned in plan.send(client).await.map_err(failed)? {
+        require_same_nodes(planned, &registration.definitions[0])?;
+    }
+    let applied = registration.send(client).await.map_err(failed)?;
 
     register::print(&applied, json)?;
     if let Some(Fault { problem, .. }) = tied {
@@ -135,6 +142,23 @@ pub(super) async fn register(
         out::note(format!("it runs {words}"));
     }
     Ok(0)
+}
+
+/// The same command typed on a second server must not take the job away from the first.
+fn require_same_nodes(planned: AppliedJob, new: &JobDefinition) -> Result<(), Failure> {
+    let Some(before) = planned.before.and_then(|job| JobDefinition::try_from(job).ok()) else {
+        return Ok(());
+    };
+    let pinned = named_nodes(&before);
+    if pinned.is_empty() || pinned == named_nodes(new) {
+        return Ok(());
+    }
+    let nodes = Vec::from_iter(pinned).join("`, `");
+    Err(register::name_taken(&planned.job, &format!("is pinned to `{nodes}`")))
+}
+
+fn named_nodes(definition: &JobDefinition) -> BTreeSet<&str> {
+    definition.job.tasks.iter().flat_map(|task| &task.nodes.names).map(String::as_str).collect()
 }
 
 /// What the cron expression of the job means, which is not always what was meant.

@@ -1,6 +1,6 @@
 //! `import` registers what it has read. How each format is read is tested in the crate `import`.
 
-use super::{done, read, refused, run_tick, write};
+use super::{apply, done, line, read, refused, run_tick, write};
 use crate::node::{Home, Node};
 
 /// Its ticks are years apart, and hardly fall into a test.
@@ -157,8 +157,8 @@ fn lines_and_timers_stay_on_their_machine_or_with_cron() {
     done(node.windlass(&["node", "resume", "alpha"]));
     done(node.windlass(&take_over));
     done(node.windlass(&["import", "systemd", "trim.timer"]));
-    let [line, timer] = &names(&node)[..] else { panic!("{:?}", names(&node)) };
-    for name in [line, timer] {
+    let [of_line, timer] = &names(&node)[..] else { panic!("{:?}", names(&node)) };
+    for name in [of_line, timer] {
         let shown = done(node.windlass(&["job", "show", name]));
         assert!(shown.contains("names:") && shown.contains("alpha"), "{shown}");
     }
@@ -210,4 +210,24 @@ fn a_directory_is_read_as_cron_reads_it_and_its_jobs_are_removed_together() {
     assert_eq!(all.len(), 3);
     refused(node.windlass(&["job", "rm", &all[0], "missing", &all[1]]), "remove `missing`");
     assert_eq!(names(&node), all[2..]);
+}
+
+#[test]
+fn an_import_changes_only_what_an_import_has_made_for_the_same_user() {
+    let node = Home::new().up();
+    let import = |program: &str, flags: &str| {
+        let task = format!(
+            "task \"t\" {{\ndriver = \"raw_exec\"\nconfig {{ command = \"{program}\" }}\n}}"
+        );
+        let job = format!("job \"a\" {{\nperiodic {{ cron = \"7 3 29 2 *\" }}\n{task}\n}}");
+        write(&node, "a.hcl", &job);
+        line(&node, &format!("import nomad a.hcl {flags}"))
+    };
+    apply(&node, "name: a\ntasks: [{script: 'true'}]");
+    refused(import("/bin/true", ""), "written or edited by hand");
+
+    done(line(&node, "job rm a"));
+    done(import("/bin/true", "--run-as nobody"));
+    assert!(done(import("/bin/false", "--run-as nobody")).contains("updated to version"));
+    refused(import("/bin/false", "--run-as root"), "runs as `nobody`");
 }

@@ -221,3 +221,16 @@ fn missed_ticks_are_made_up_for_once_and_side_by_side() {
     write(&node, "go", "");
     until(|| (read(&node, "ticks").lines().count() == 5).then_some(()));
 }
+
+#[test]
+fn a_command_does_not_replace_the_job_of_another_node() {
+    let node = Home::new().up_with(&["--peer", "127.0.0.1:0"]);
+    let _beta = crate::node::join(&node, "true", "worker", &[]);
+    let register = |rest: &str| line(&node, &format!("run --cron @yearly --name backup {rest}"));
+    done(register("-- true"));
+    done(register("--on alpha -- true"));
+    for rest in ["--on beta -- true", "-- true"] {
+        refused(register(rest), "is pinned to `alpha`");
+    }
+    assert!(done(register("--on alpha -- false")).contains("updated to version 3"));
+}
