@@ -42,8 +42,10 @@ named_enum! {
         Look = "look",
         /// Wait for it, or let another run wait for it.
         Depend = "depend",
-        /// Change it, repeat it, or enter its tasks.
+        /// Change it or repeat it, whether or not it has ended.
         Change = "change",
+        /// Do what only an unfinished run allows, such as canceling it or entering its tasks.
+        Control = "control",
     }
 }
 

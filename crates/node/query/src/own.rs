@@ -80,6 +80,12 @@ fn named_run(
         run => run,
     };
     let run = run.ok_or_else(|| no_run_of(view, observer, &id))?;
+    if purpose == Purpose::Control
+        && view.state.run(run).is_none()
+        && let Some(unfinished) = named.latest_active_of_observer()
+    {
+        return Ok(unfinished);
+    }
     // Somebody who may only start given jobs must not learn whose the other runs are.
     if purpose == Purpose::Look || observer.narrowing.is_only_jobs {
         return Ok(run);
@@ -100,7 +106,7 @@ fn named_run(
 
     // The run is one of the registered job, which is meant unless the caller may mean their own.
     let own = named.only_own();
-    let own = if purpose == Purpose::Change { own.latest() } else { own.latest_active() };
+    let own = if purpose == Purpose::Depend { own.latest_active() } else { own.latest() };
     match own {
         None => Ok(run),
         Some(own) => Err(Refused::Conflict(Hinted::new(

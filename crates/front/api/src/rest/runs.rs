@@ -137,8 +137,9 @@ pub(super) async fn list(
 #[serde(default, deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(super) struct GetRun {
-    /// What you will do with the run: `look` (the default), `depend` or `change`. For the last two,
-    /// a name is refused if it may select a colleague's run by mistake.
+    /// What you will do with the run: `look` (the default), `depend`, `change` or `control`. Except with
+    /// `look`, a name is refused if it may select a colleague's run by mistake. With `control`, it prefers an
+    /// unfinished run of yours to a later one that has ended.
     #[param(example = "depend")]
     purpose: Option<String>,
 }

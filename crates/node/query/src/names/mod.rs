@@ -67,6 +67,13 @@ impl<'a> NamedRuns<'a> {
         self.active().next().map(|(run, _)| run)
     }
 
+    /// The latest that has not ended and that the observer has submitted, also if colleagues share the owner.
+    pub(crate) fn latest_active_of_observer(&self) -> Option<RunId> {
+        let own = self.clone().only_own();
+        let found = own.active().find(|(_, run)| !self.observer.is_colleague(&run.spec.actor));
+        found.map(|(run, _)| run)
+    }
+
     /// Whether a job is registered under the name.
     pub(crate) fn has_job(&self) -> bool {
         self.has_job

@@ -226,3 +226,24 @@ fn a_name_selects_a_colleagues_run_only_where_no_mistake_is_likely() {
     finish(&mut world, 1, 0);
     assert_eq!(of(&world, "bob"), [Some(2), Some(2), None]);
 }
+
+#[test]
+fn what_needs_an_unfinished_run_prefers_the_callers_own() {
+    let mut world = World::new();
+    for actor in ["token:ann", "token:bob", "token:ann"] {
+        world.submit(&JobSpec { actor: actor.into(), ..ad_hoc("lab") });
+    }
+    let ann = Observer { actor: Some("token:ann".into()), ..observer("lab") };
+    let name = RunSelector::Name("backup".into());
+    let controlled = |world: &World| {
+        crate::own::latest_of(&world.view(), &world.history, &ann, &name, Purpose::Control).unwrap()
+    };
+    assert_eq!(controlled(&world), RunId(3));
+
+    finish(&mut world, 3, 0);
+    assert_eq!(controlled(&world), RunId(1));
+    assert_eq!(by_purpose(&world, &ann, &name), [Some(3); 3]);
+
+    finish(&mut world, 1, 0);
+    assert_eq!(controlled(&world), RunId(3));
+}

@@ -1,6 +1,6 @@
 //! The call that approves a task, and who may make it.
 
-use model::{Approvers, Cause, Hinted, Role};
+use model::{Approvers, Cause, Hinted, Purpose, Role};
 use node_services::Refused;
 use node_services::access::is_named_by;
 use node_services::run_control::FoundApproval;
@@ -65,8 +65,9 @@ impl Service {
                 )));
             }
         } else {
-            let own =
-                self.locate_own(caller, &given, "approve a task of another user's run").await?;
+            let own = self
+                .locate_own(caller, &given, Purpose::Change, "approve a task of another user's run")
+                .await?;
             if own != id {
                 return Err(Refused::Conflict(Hinted::new(
                     format!("`{given}` has just come to mean another run"),

@@ -93,7 +93,8 @@ pub(crate) fn purpose(name: &str) -> Result<Purpose, Refused> {
     if name.is_empty() {
         return Ok(Purpose::Look);
     }
-    name.parse().map_err(|()| invalid(format!("purpose: `{name}` is not look, depend or change")))
+    name.parse()
+        .map_err(|()| invalid(format!("purpose: `{name}` is not look, depend, change or control")))
 }
 
 /// The states to filter by.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use model::{JobGraph, ReasonCode, Role, RunId};
+use model::{JobGraph, Purpose, ReasonCode, Role, RunId};
 use node_services::run_control::RunUpdate;
 use node_services::{Refused, View};
 use proto::api::*;
@@ -100,7 +100,8 @@ impl Service {
         let caller = &caller.acting_as(&actor);
         caller.require_submitter_or_slurm_job("update a run")?;
         let cause = caller.cause(&actor, reason)?;
-        let id = self.locate_own(caller, &id, "update another user's run").await?;
+        let id =
+            self.locate_own(caller, &id, Purpose::Control, "update another user's run").await?;
         let other_owners = self.other_owners(caller, &id).await?;
 
         let links =

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures::future::join_all;
+use model::Purpose;
 use node_services::run_control::RunControl;
 use node_services::{Handle, Refused};
 use proto::api::{RefusedId, RunOwner};
@@ -38,7 +39,8 @@ pub(super) enum Right {
     /// To see it. The change checks the rest.
     See,
     Cancel,
-    /// To change it as its owner may. The text says what is refused otherwise.
+    Keep,
+    /// To change it before its end, as its owner may. The text says what is refused otherwise.
     Own(&'static str),
 }
 
@@ -141,7 +143,10 @@ impl Service {
         let id = match right {
             Right::See => self.locate(caller, id).await?.1,
             Right::Cancel => self.locate_to_cancel(caller, id).await?,
-            Right::Own(what) => self.locate_own(caller, id, what).await?,
+            Right::Keep => {
+                self.locate_own(caller, id, Purpose::Change, "keep another user's run").await?
+            }
+            Right::Own(what) => self.locate_own(caller, id, Purpose::Control, what).await?,
         };
         let other_owner = self.handle.runs().other_owner(&caller.observer(), &id).await?;
         Ok(Found { id, other_owner })

@@ -53,8 +53,7 @@ impl Service {
         let caller = &caller.acting_as(&actor);
         caller.require_role(Role::Submitter, "keep a run")?;
         let cause = &caller.cause(&actor, reason)?;
-        let right = Right::Own("keep another user's run");
-        let selection = self.select(caller, Ids::list(ids, keep_going), right).await?;
+        let selection = self.select(caller, Ids::list(ids, keep_going), Right::Keep).await?;
 
         let control = selection.run_control();
         let keep =

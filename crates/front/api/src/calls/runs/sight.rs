@@ -62,9 +62,10 @@ impl Service {
         &self,
         caller: &Caller,
         id: &str,
+        purpose: Purpose,
         what: &str,
     ) -> Result<String, Refused> {
-        let (_, id) = self.locate_for(caller, id, Purpose::Change).await?;
+        let (_, id) = self.locate_for(caller, id, purpose).await?;
         if caller.may_change_all() {
             return Ok(id);
         }
@@ -78,7 +79,7 @@ impl Service {
         caller: &Caller,
         id: &str,
     ) -> Result<String, Refused> {
-        let (_, found) = self.locate_for(caller, id, Purpose::Change).await?;
+        let (_, found) = self.locate_for(caller, id, Purpose::Control).await?;
         if caller.may_change_all() {
             return Ok(found);
         }

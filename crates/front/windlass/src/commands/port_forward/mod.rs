@@ -84,7 +84,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
 
     let mut client = Client::connect(&target).await?;
     client.discover_other_nodes();
-    let id = client.resolve_id(&args.id, Purpose::Change).await?;
+    let id = client.resolve_id(&args.id, Purpose::Control).await?;
     let start =
         ForwardStart { id, port: remote.into(), is_probe: !args.stdio, actor: user::actor() };
 

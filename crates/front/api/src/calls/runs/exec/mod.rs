@@ -30,7 +30,7 @@ impl Service {
         }
 
         require_exec(caller)?;
-        let (_, id) = self.locate_for(caller, &id, Purpose::Change).await?;
+        let (_, id) = self.locate_for(caller, &id, Purpose::Control).await?;
         let spec = self.handle.runs().job_spec(&id).await?;
         caller.require_run_of(&spec, "run a command inside of another user's task")?;
         if caller.token.is_some() {

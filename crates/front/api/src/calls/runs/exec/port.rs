@@ -50,7 +50,7 @@ impl Service {
             return Err(invalid("port: must be at most 65535"));
         }
 
-        let (_, id) = self.locate_for(caller, &id, Purpose::Change).await?;
+        let (_, id) = self.locate_for(caller, &id, Purpose::Control).await?;
         let spec = self.handle.runs().job_spec(&id).await?;
         caller.require_run_of(&spec, "forward a port of another user's task")?;
         // Whoever may submit any command as that owner and user could reach the port anyway.

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use model::{Cause, Refused, RunId};
+use model::{Cause, Purpose, Refused, RunId};
 use node_services::{ExecStreams, Handle};
 use proto::api::terminal_event::Kind;
 use proto::api::{TerminalEvent, TerminalRequest, TerminalRun, TerminalStart, terminal_request};
@@ -154,7 +154,12 @@ impl Service {
         }
         let run = start.resumed_run;
         let id = self
-            .locate_own(caller, &run.to_string(), "use the terminal of another user's run")
+            .locate_own(
+                caller,
+                &run.to_string(),
+                Purpose::Control,
+                "use the terminal of another user's run",
+            )
             .await?;
         let spec = self.handle.runs().job_spec(&id).await?;
         Ok((TerminalRun { run, warnings: Vec::new() }, cause_of_cancel(caller, &spec.actor)?))
