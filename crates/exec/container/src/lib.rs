@@ -27,6 +27,7 @@ pub use fork::children_cpu_us;
 pub use handlers::{blocks, handlers};
 pub use launch::{ENTER, SHIM, shim_environment, shim_variable};
 use model::{Ending, NotStarted, Outcome};
+pub use network::Network;
 pub use remains::Remains;
 pub use rootfs::{limit_itself, remove_unused_rootfs, set_ids};
 pub use signals::{Signals, send_named_signal, unblock as unblock_signals};
@@ -102,9 +103,9 @@ pub fn enter(command: impl Iterator<Item = OsString>) -> ExitCode {
     ExitCode::from(code)
 }
 
-/// Enters the network of the container of an attempt, given the variables of its shim. Returns its address if that is
-/// not the loopback. The process must have no other threads.
-pub fn enter_network() -> Result<Option<std::net::IpAddr>, String> {
+/// Enters the network of the container of an attempt, given the variables of its shim. The process must have no other
+/// threads.
+pub fn enter_network() -> Result<Network, String> {
     let task = launch::Task::from_environment(Vec::new()).ok_or("it has no container")?;
     network::enter(&task).map_err(|why| match why {
         NotStarted::Refused(why) | NotStarted::Transient(why) => why,

@@ -13,6 +13,8 @@ use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode};
 use std::time::Duration;
 
+use container::Network;
+use model::Hinted;
 use proto::supervisor::{Credentials, Description};
 use rustix::net::{
     RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer,
@@ -21,10 +23,11 @@ use rustix::net::{
 use rustix::process::{DumpableBehavior, Gid, Uid, set_dumpable_behavior};
 use rustix::thread::{set_thread_groups, set_thread_res_gid, set_thread_res_uid};
 
-use super::listener::Listener;
+use super::listener::{container_has_user, stranger_on_loopback};
+use super::sock_diag::Listener;
 
-/// The hidden command that connects from a container. Its arguments are the port, and the address of
-/// the attempt's server or an empty word.
+/// The hidden command that connects from a container. Its arguments are the port, the address of the
+/// attempt's server, and the uid of a stranger who listens on the node's loopback. The last two may be empty.
 pub(crate) const CONNECT: &str = "__connect";
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -45,10 +48,33 @@ fn connect_at(attempt: &Description, host: Option<IpAddr>, port: u16) -> io::Res
     if attempt.has_shim {
         return connect_in_container(attempt, host, port);
     }
-    match &attempt.user {
-        Some(user) => connect_as(user, host, port),
-        None => open(host, port).map_err(io::Error::other),
-    }
+
+    let require_no_stranger = || match stranger(attempt, host, port) {
+        Some(uid) => Err(io::Error::other(port_taken(port, uid))),
+        None => Ok(()),
+    };
+    require_no_stranger()?;
+    let stream = match &attempt.user {
+        Some(user) => connect_as(user, host, port)?,
+        None => open(host, port).map_err(io::Error::other)?,
+    };
+    // One may have taken the port meanwhile.
+    require_no_stranger()?;
+    Ok(stream)
+}
+
+/// The other user whose server the connection would reach in the node's network. A `host` is known to be the attempt's.
+fn stranger(attempt: &Description, host: Option<IpAddr>, port: u16) -> Option<u32> {
+    if host.is_some() { None } else { stranger_on_loopback(attempt, port) }
+}
+
+fn port_taken(port: u16, uid: u32) -> Hinted {
+    Hinted::new(
+        format!(
+            "the server at port {port} of its node belongs to another user (uid {uid}), and not to the task"
+        ),
+        "let the task listen at another port; `run --port` gives it a free one",
+    )
 }
 
 /// Firewalls and servers can tell whose socket connects, so it must not be root's.
@@ -76,10 +102,12 @@ fn connect_in_container(
     host: Option<IpAddr>,
     port: u16,
 ) -> io::Result<TcpStream> {
+    // Only the other process learns whether the container uses the node's network.
+    let stranger_uid = stranger(attempt, host, port).map(|uid| uid.to_string()).unwrap_or_default();
     let host = host.map(|host| host.to_string()).unwrap_or_default();
     let (own, other) = UnixStream::pair()?;
     let mut command = Command::new("/proc/self/exe");
-    command.arg0("windlass").args([CONNECT, &port.to_string(), &host]);
+    command.arg0("windlass").args([CONNECT, &port.to_string(), &host, &stranger_uid]);
     command.env_clear().envs(super::command::variables(attempt));
     let mut child = command.stdout(OwnedFd::from(other)).spawn()?;
     drop(command);
@@ -104,7 +132,19 @@ fn connect_in_container(
 pub(crate) fn main(mut words: impl Iterator<Item = OsString>) -> ExitCode {
     let port = words.next().and_then(|port| port.to_str()?.parse().ok()).unwrap_or(0);
     let host: Option<IpAddr> = words.next().and_then(|host| host.to_str()?.parse().ok());
-    let connected = container::enter_network().and_then(|address| open(address.or(host), port));
+    let stranger_uid: Option<u32> = words.next().and_then(|uid| uid.to_str()?.parse().ok());
+    let connected = container::enter_network().and_then(|network| match network {
+        Network::Entered => open(host, port),
+        Network::At(address) => open(Some(address), port),
+        Network::Shared { first_pid } => {
+            if let Some(uid) = stranger_uid
+                && !first_pid.is_some_and(|pid| container_has_user(pid, uid))
+            {
+                return Err(port_taken(port, uid).to_string());
+            }
+            open(host, port)
+        }
+    });
     let streams = Vec::from_iter(connected.iter().map(AsFd::as_fd));
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
     let mut control = SendAncillaryBuffer::new(&mut space);
@@ -136,15 +176,43 @@ mod tests {
 
     use super::*;
 
+    /// An attempt that consists of these processes, and the directory that stands for its cgroup.
+    fn attempt_with(user: Option<Credentials>, pids: &[u32]) -> (Description, tempfile::TempDir) {
+        let cgroup = tempfile::tempdir().unwrap();
+        let lines = Vec::from_iter(pids.iter().map(|pid| format!("{pid}\n")));
+        std::fs::write(cgroup.path().join("cgroup.procs"), lines.concat()).unwrap();
+        let cgroups = vec![cgroup.path().display().to_string()];
+        (Description { user, cgroups, ..Description::default() }, cgroup)
+    }
+
     /// The program of this test has no command `__connect`, so no process can have made the connection.
     fn owner_of_connection(user: Option<Credentials>) -> (u32, u32) {
         let server = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = server.local_addr().unwrap();
-        let attempt = Description { user, ..Description::default() };
+        let (attempt, _cgroup) = attempt_with(user, &[std::process::id()]);
         let stream = connect_at(&attempt, None, address.port()).unwrap();
         assert_eq!(stream.peer_addr().unwrap(), address);
         let socket = rustix::fs::fstat(&stream).unwrap();
         (socket.st_uid, socket.st_gid)
+    }
+
+    #[test]
+    fn the_server_of_another_user_is_refused() {
+        let other = Credentials {
+            uid: rustix::process::geteuid().as_raw() + 1,
+            gid: 0,
+            groups: Vec::new(),
+        };
+        let (of_other, _other_cgroup) = attempt_with(Some(other), &[]);
+        let (of_same, _same_cgroup) = attempt_with(None, &[]);
+        for bound in ["127.0.0.1:0", "0.0.0.0:0", "[::1]:0", "[::]:0"] {
+            // IPv6 may be unavailable.
+            let Ok(server) = TcpListener::bind(bound) else { continue };
+            let port = server.local_addr().unwrap().port();
+            let error = connect(&of_other, port).unwrap_err().to_string();
+            assert!(error.contains("belongs to another user"), "{bound}: {error}");
+            connect(&of_same, port).unwrap();
+        }
     }
 
     #[test]

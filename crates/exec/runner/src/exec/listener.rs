@@ -1,27 +1,29 @@
 //! Finds the address at which an attempt's own server listens.
 //!
 //! Trying the node's addresses in turn could reach another user's server. So an address counts only
-//! if a process of the attempt has the listening socket open.
+//! if a process of the attempt has the listening socket open. On loopback, a server of the attempt's
+//! user counts too, which spares most connections the search among its processes.
 
 use std::collections::HashSet;
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader};
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::Path;
 
 use proto::supervisor::Description;
 
-use super::sock_diag;
+use super::sock_diag::{self, Listener};
 
 /// The state of a listening socket in `/proc/net/tcp`.
 const LISTEN: &str = "0A";
 
-/// A listening TCP socket in the node's network.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Listener {
-    pub(super) address: SocketAddr,
-    inode: u64,
-}
+/// The addresses of the listeners that a connection to loopback can reach, in the order in which it does.
+const REACHED_BY_LOOPBACK: [IpAddr; 4] = [
+    IpAddr::V4(Ipv4Addr::LOCALHOST),
+    IpAddr::V4(Ipv4Addr::UNSPECIFIED),
+    IpAddr::V6(Ipv6Addr::LOCALHOST),
+    IpAddr::V6(Ipv6Addr::UNSPECIFIED),
+];
 
 impl Listener {
     /// The attempt's socket at this port, if it is bound to one address.
@@ -51,11 +53,41 @@ impl Listener {
     }
 }
 
-fn at_port(port: u16) -> Vec<Listener> {
-    match sock_diag::listeners(port) {
-        Ok(all) => all.into_iter().map(|(address, inode)| Listener { address, inode }).collect(),
-        Err(_) => in_tables(port),
+/// The user whose server a connection to the node's loopback would reach, if it is neither one of the
+/// attempt nor of the attempt's user.
+pub(super) fn stranger_on_loopback(attempt: &Description, port: u16) -> Option<u32> {
+    let mut reached = at_port(port);
+    let has_listener = |ip: &IpAddr| reached.iter().any(|listener| listener.address.ip() == *ip);
+    let ip = REACHED_BY_LOOPBACK.into_iter().find(has_listener)?;
+
+    let own_uid = match &attempt.user {
+        Some(user) => user.uid,
+        None => rustix::process::geteuid().as_raw(),
+    };
+    reached.retain(|listener| listener.address.ip() == ip && listener.uid != own_uid);
+    if reached.is_empty() {
+        return None;
     }
+
+    // A task of root may have started its server as another user.
+    let own = socket_inodes(attempt);
+    reached.iter().find(|listener| !own.contains(&listener.inode)).map(|listener| listener.uid)
+}
+
+/// Whether a process of the container that began with `first_pid` runs as this user. An image may
+/// choose its own users, and the node may have no right to list their sockets.
+pub(super) fn container_has_user(first_pid: i32, uid: u32) -> bool {
+    let uid_of = |pid: i32| -> Option<u32> {
+        let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
+        let ids = status.lines().find_map(|line| line.strip_prefix("Uid:"))?;
+        ids.split_whitespace().next()?.parse().ok()
+    };
+    let is_user = |pid: i32| uid_of(pid) == Some(uid);
+    is_user(first_pid) || crate::containment::processes_of(first_pid, None).into_iter().any(is_user)
+}
+
+fn at_port(port: u16) -> Vec<Listener> {
+    sock_diag::listeners(port).unwrap_or_else(|_| in_tables(port))
 }
 
 /// For a kernel without `tcp_diag`, and for a sandbox that forbids netlink.
@@ -74,7 +106,7 @@ fn in_tables(port: u16) -> Vec<Listener> {
 /// Parses a line of the kernel's table; `None` unless its socket listens.
 fn parse(line: &str) -> Option<Listener> {
     let fields: Vec<&str> = line.split_whitespace().collect();
-    let [_, local, _, LISTEN, _, _, _, _, _, inode, ..] = fields[..] else { return None };
+    let [_, local, _, LISTEN, _, _, _, uid, _, inode, ..] = fields[..] else { return None };
     let (host, port) = local.split_once(':')?;
 
     // The address is printed as words of 32 bits in the machine's byte order.
@@ -87,7 +119,7 @@ fn parse(line: &str) -> Option<Listener> {
         Err(_) => IpAddr::from(<[u8; 16]>::try_from(&bytes[..]).ok()?).to_canonical(),
     };
     let address = SocketAddr::new(ip, u16::from_str_radix(port, 16).ok()?);
-    Some(Listener { address, inode: inode.parse().ok()? })
+    Some(Listener { address, inode: inode.parse().ok()?, uid: uid.parse().ok()? })
 }
 
 /// The sockets that the processes of an attempt have open.
@@ -131,6 +163,16 @@ mod tests {
     }
 
     #[test]
+    fn a_container_has_only_the_users_of_its_processes() {
+        let mut first = std::process::Command::new("sleep").arg("600").spawn().unwrap();
+        let uid = rustix::process::getuid().as_raw();
+        let has = [uid, uid + 1].map(|uid| container_has_user(first.id().cast_signed(), uid));
+        first.kill().unwrap();
+        first.wait().unwrap();
+        assert_eq!(has, [true, false]);
+    }
+
+    #[test]
     fn netlink_lists_the_same_listeners_as_the_tables() {
         for bound in ["127.0.1.1:0", "0.0.0.0:0", "[::1]:0", "[::]:0", "[::ffff:127.0.1.1]:0"] {
             // IPv6 may be unavailable.
@@ -142,9 +184,10 @@ mod tests {
 
             // Another test may have the same port at another address.
             let mut listed = sock_diag::listeners(address.port()).unwrap();
-            listed.retain(|(other, _)| *other == address);
-            assert_eq!(listed, [(address, inode)]);
-            assert!(in_tables(address.port()).contains(&Listener { address, inode }));
+            listed.retain(|other| other.address == address);
+            let listener = Listener { address, inode, uid: rustix::process::geteuid().as_raw() };
+            assert_eq!(listed, [listener]);
+            assert!(in_tables(address.port()).contains(&listener));
         }
     }
 }

@@ -17,8 +17,17 @@ const REQUEST_BYTES: usize = HEADER_BYTES + 56;
 /// The kernel puts at most this much of a dump into one datagram.
 const DATAGRAM_BYTES_MAX: usize = 32 << 10;
 
-/// The address and the inode of each listener. Fails if the kernel lacks `tcp_diag`.
-pub(super) fn listeners(port: u16) -> io::Result<Vec<(SocketAddr, u64)>> {
+/// A listening TCP socket in the node's network.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Listener {
+    pub(super) address: SocketAddr,
+    pub(super) inode: u64,
+    /// The user who has created it.
+    pub(super) uid: u32,
+}
+
+/// Fails if the kernel lacks `tcp_diag`.
+pub(super) fn listeners(port: u16) -> io::Result<Vec<Listener>> {
     let socket = net::socket_with(
         AddressFamily::NETLINK,
         SocketType::DGRAM,
@@ -33,7 +42,7 @@ pub(super) fn listeners(port: u16) -> io::Result<Vec<(SocketAddr, u64)>> {
         net::send(&socket, &request(family as u8, port), SendFlags::empty())?;
         receive_dump(&socket, &mut found)?;
     }
-    found.retain(|(address, _)| address.port() == port);
+    found.retain(|listener| listener.address.port() == port);
     Ok(found)
 }
 
@@ -52,7 +61,7 @@ fn request(family: u8, port: u16) -> Vec<u8> {
     request
 }
 
-fn receive_dump(socket: &OwnedFd, found: &mut Vec<(SocketAddr, u64)>) -> io::Result<()> {
+fn receive_dump(socket: &OwnedFd, found: &mut Vec<Listener>) -> io::Result<()> {
     let malformed = || io::Error::from(io::ErrorKind::InvalidData);
     let mut datagram = vec![0; DATAGRAM_BYTES_MAX];
     loop {
@@ -84,15 +93,16 @@ fn next_message<'a>(rest: &mut &'a [u8]) -> Option<(u16, &'a [u8])> {
 }
 
 /// Reads an `inet_diag_msg`.
-fn listener(message: &[u8]) -> Option<(SocketAddr, u64)> {
+fn listener(message: &[u8]) -> Option<Listener> {
     let [family] = field(message, 0)?;
     let port = u16::from_be_bytes(field(message, 4)?);
     let ip = match i32::from(family) {
         libc::AF_INET => IpAddr::from(field::<4>(message, 8)?),
         _ => IpAddr::from(field::<16>(message, 8)?).to_canonical(),
     };
+    let uid = u32::from_ne_bytes(field(message, 64)?);
     let inode = u32::from_ne_bytes(field(message, 68)?);
-    Some((SocketAddr::new(ip, port), inode.into()))
+    Some(Listener { address: SocketAddr::new(ip, port), inode: inode.into(), uid })
 }
 
 fn field<const BYTES: usize>(message: &[u8], offset: usize) -> Option<[u8; BYTES]> {
