@@ -68,6 +68,10 @@ pub struct Process {
     /// `{port}` in the command and in variables.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub port: bool,
+    /// Whether an attempt whose main process has exited with 0 lasts until all its processes have ended. Otherwise
+    /// they are ended after a few seconds. Not for containers.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub wait_for_background: bool,
 }
 
 /// Additional settings of a job from `sbatch` or `srun`.
@@ -133,6 +137,7 @@ impl From<&ProcessOptions> for Process {
             append: process.output.append,
             terminal: process.terminal,
             port: process.port,
+            wait_for_background: process.wait_for_background,
             slurm: process.slurm.as_ref().map(|slurm| Slurm {
                 script: text(&String::from_utf8_lossy(&slurm.script)),
                 exported: slurm.exported.clone(),
@@ -165,6 +170,7 @@ impl Process {
             nice: self.nice,
             terminal: self.terminal,
             port: self.port,
+            wait_for_background: self.wait_for_background,
             ulimits: ulimits(self.ulimits, fault),
             replace: self.replace.unwrap_or_default(),
             raw_words: raw_words(self.raw_words, fault),

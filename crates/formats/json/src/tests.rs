@@ -69,6 +69,7 @@ fn full() -> job::Job {
         replace: "{}".into(),
         terminal: true,
         port: true,
+        wait_for_background: true,
         raw_words: vec![model::RawWord { position: 4, bytes: vec![0xff] }],
     };
     let constraint = |text| vec![model::Constraint::parse(text).unwrap()];

@@ -240,6 +240,7 @@ impl Draw<'_> {
             stdin: None,
             // Exempt: decisions see these at most as a capability and a level, like `port`, or as a path, like `cwd`.
             merge_output: false,
+            wait_for_background: false,
             umask: None,
             nice: None,
             ulimits: Vec::new(),

@@ -30,7 +30,7 @@ impl Capabilities {
     pub const CHILDREN: Self = Self(1 << 7);
     /// It sends signals: on request, and before a timeout.
     pub const WARN: Self = Self(1 << 8);
-    /// It sets the nice value, the umask and the resource limits of a process.
+    /// It sets the nice value, the umask and the resource limits of a process, and waits for background processes.
     pub const PROCESS_OPTIONS: Self = Self(1 << 9);
     /// It passes on words of a command that are not UTF-8.
     pub const RAW_WORDS: Self = Self(1 << 10);
@@ -206,12 +206,14 @@ impl Capabilities {
             slurm,
             terminal,
             port,
+            wait_for_background,
             merge_output: _,
             replace: _,
         } = process;
         Self::NONE
             .with(Self::STDIN, stdin.is_some())
             .with(Self::PROCESS_OPTIONS, umask.is_some() || nice.is_some() || !ulimits.is_empty())
+            .with(Self::PROCESS_OPTIONS, *wait_for_background)
             .with(Self::RAW_WORDS, !raw_words.is_empty())
             .with(Self::OUTPUT_FILES, output.has_any())
             .with(Self::SLURM, slurm.is_some())
@@ -321,6 +323,7 @@ mod tests {
         check(|task| task.checkpoint = Some(Box::new(Checkpoint::default())), "checkpoints");
         check(|task| task.process.nice = Some(0), options);
         check(|task| task.process.umask = Some(0), options);
+        check(|task| task.process.wait_for_background = true, options);
         check(|task| task.process.ulimits.extend(Ulimit::parse("core=0")), options);
         check(
             |task| task.process.raw_words.push(RawWord { position: 0, bytes: vec![255] }),

@@ -27,6 +27,9 @@ impl TaskSpec {
         if warns_without_timeout || self.sweep.paths || self.has_files_per_element() {
             return level::SAFE_DEFAULTS;
         }
+        if self.process.wait_for_background {
+            return level::SAFE_DEFAULTS;
+        }
         level::ANY
     }
 }

@@ -33,6 +33,8 @@ pub struct ProcessOptions {
     pub terminal: bool,
     /// Whether each attempt gets a TCP port that no other has, in `WINDLASS_PORT` and for `{port}`.
     pub port: bool,
+    /// Whether an attempt whose main process has exited with 0 lasts until all its processes have ended.
+    pub wait_for_background: bool,
 }
 
 impl ProcessOptions {

@@ -487,6 +487,7 @@ mod tests {
             replace: "{}".into(),
             terminal: true,
             port: true,
+            wait_for_background: true,
             raw_words: vec![RawWord { position: 1, bytes: vec![0xff] }],
         }
         .into();

@@ -32,6 +32,7 @@ impl From<&ProcessOptions> for job::Process {
             append: process.output.append,
             terminal: process.terminal,
             port: process.port,
+            wait_for_background: process.wait_for_background,
             slurm: process.slurm.clone().map(
                 |SlurmJob { script, exported, numbers_elements, exclusive }| job::Slurm {
                     script,
@@ -70,6 +71,7 @@ impl TryFrom<job::Process> for ProcessOptions {
             replace: process.replace,
             terminal: process.terminal,
             port: process.port,
+            wait_for_background: process.wait_for_background,
             raw_words: process.raw_words.into_iter().map(raw_word).collect(),
             output: OutputFiles {
                 stdout: process.output,

@@ -217,6 +217,7 @@ impl Spawner {
             slurm: _,
             terminal: _,
             port: _,
+            wait_for_background: _,
         } = template.options;
 
         let owner = template.user.as_ref().map(|user| user.uid);

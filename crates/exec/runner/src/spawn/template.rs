@@ -121,6 +121,11 @@ impl ProcessTemplate {
         self.options.nice
     }
 
+    /// Whether the task asks to wait for the processes that its command leaves running.
+    pub fn waits_for_background(&self) -> bool {
+        self.options.wait_for_background
+    }
+
     /// The ulimits that the task asks for.
     pub fn ulimits(&self) -> Vec<proto::supervisor::Rlimit> {
         let message =

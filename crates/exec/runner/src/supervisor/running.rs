@@ -158,6 +158,23 @@ impl RunningAttempt {
             && crate::prologue::notice::waits_for_file(&self.tree.processes())
     }
 
+    /// Whether its main process has exited with 0, and its task waits for the other processes then.
+    pub(super) fn awaits_background(&self) -> bool {
+        if !self.task.template.waits_for_background() {
+            return false;
+        }
+        self.main_exit.as_ref().is_some_and(|exit| match &exit.reaped {
+            Some(reaped) => reaped.ending == Ending::Exited { code: 0 },
+            None => has_exited_with_zero(self.main_pid),
+        })
+    }
+
+    /// Whether its main process still runs, or background processes that it waits for.
+    fn is_at_work(&self) -> bool {
+        self.main_exit.is_none()
+            || self.awaits_background() && self.tree.is_empty().is_ok_and(|is_empty| !is_empty)
+    }
+
     /// Kills all processes.
     pub(super) fn kill(&mut self) -> std::io::Result<()> {
         if self.stopped.is_none() && self.has_incomplete_file() {
@@ -203,7 +220,7 @@ impl RunningAttempt {
     }
 
     /// Asks the attempt to end. The first cause counts. If the main process has exited by itself,
-    /// its outcome stands, and only its remaining processes are ended.
+    /// its outcome stands, and only its remaining processes are ended, unless it waits for those.
     ///
     /// A checkpoint is only asked for.
     pub(super) fn stop(&mut self, now: u64, cause: StopCause) {
@@ -246,14 +263,14 @@ impl RunningAttempt {
     pub(super) fn signal(&mut self, now: u64, signal: i32, to: SignalTarget) {
         if self.stopped.is_some() && signal == libc::SIGKILL {
             self.termination.force_kill(now);
-        } else if self.main_exit.is_none() && self.stopped.is_none() {
+        } else if self.stopped.is_none() && self.is_at_work() {
             self.signals.push((signal, to));
             self.termination.warn(now);
         }
     }
 
     fn terminate(&mut self, now: u64, cause: StopCause) {
-        let interrupts_command = self.termination.stop(now) && self.main_exit.is_none();
+        let interrupts_command = self.termination.stop(now) && self.is_at_work();
         // Without its whole output file, the attempt is no success.
         let interrupts_file = self.main_exit.is_some()
             && self.stopped.is_none()
@@ -327,6 +344,17 @@ impl RunningAttempt {
         };
         let due_at = self.due_stop.as_ref().map(|due| due.next_at);
         [self.timeout_at, self.warn_at, checkpoint_at, due_at].into_iter().flatten().min()
+    }
+}
+
+/// Whether a child has exited with 0, without reaping it.
+fn has_exited_with_zero(pid: Pid) -> bool {
+    // SAFETY: all zeros is a valid `siginfo_t`, which the call fills in.
+    unsafe {
+        let mut info = std::mem::zeroed::<libc::siginfo_t>();
+        let flags = libc::WEXITED | libc::WNOHANG | libc::WNOWAIT;
+        let result = libc::waitid(libc::P_PID, pid.unsigned_abs(), &mut info, flags);
+        result == 0 && info.si_code == libc::CLD_EXITED && info.si_status() == 0
     }
 }
 

@@ -13,6 +13,9 @@
 //! signal by forking. It counts as gone only when the main process has ended *and* the tree is seen
 //! empty; no timeout replaces that. Only killed helpers of Windlass itself may be left behind.
 //!
+//! If the task waits for its background processes, `Background` takes the place of `Finishing`. It has no
+//! end of its own, and is stopped or warned like `Running`.
+//!
 //! While an output file stalls, the time of the remaining processes begins again and again, until
 //! the attempt is stopped. That includes filters such as `tee`, which may be blocked behind the file.
 
@@ -21,6 +24,8 @@ use super::leftovers::{IDLE_US, LeftoverGrace};
 /// How long a tree may take to become empty after its main process exited: the kernel counts the
 /// last process until the CPU has switched away from it.
 const LINGER_US: u64 = 2_000;
+/// The longest time between two checks of background processes, which may run for months.
+const BACKGROUND_CHECK_US: u64 = 5_000_000;
 /// How long to wait for a freeze; a process may be stuck in the kernel.
 const FREEZE_US: u64 = 200_000;
 /// A process that survives SIGKILL for this long is taken to be blocked in the kernel.
@@ -34,6 +39,8 @@ pub(super) struct TreeStatus {
     pub(super) main_ended: bool,
     /// No process is left; checked only once the main process has ended.
     pub(super) empty: bool,
+    /// The main process has succeeded, and the task waits for the others.
+    pub(super) awaits_background: bool,
     pub(super) frozen: bool,
     /// The CPU time it has used; read only if [`Termination::needs_cpu_time`].
     pub(super) cpu_us: u64,
@@ -65,6 +72,7 @@ enum Phase {
     Running,
     Warning { since: u64 },
     Lingering { since: u64 },
+    Background { since: u64 },
     Finishing { since: u64, grace: LeftoverGrace },
     Freezing { to_kill: bool, since: u64 },
     Grace { until: u64 },
@@ -107,7 +115,7 @@ impl Termination {
         self.is_stopped = true;
         let first = match self.phase {
             Phase::Running | Phase::Warning { .. } => true,
-            Phase::Lingering { .. } | Phase::Finishing { .. } => true,
+            Phase::Lingering { .. } | Phase::Background { .. } | Phase::Finishing { .. } => true,
             Phase::Freezing { .. } | Phase::Grace { .. } | Phase::Killed { .. } => false,
         };
         if first {
@@ -126,7 +134,8 @@ impl Termination {
 
     /// Requests the warning signal. A tree that is already being ended gets none.
     pub(super) fn warn(&mut self, now: u64) {
-        if self.phase == Phase::Running {
+        if matches!(self.phase, Phase::Running | Phase::Lingering { .. } | Phase::Background { .. })
+        {
             self.phase = Phase::Warning { since: now };
         }
     }
@@ -134,6 +143,11 @@ impl Termination {
     /// Whether the tree is being signalled or ended.
     pub(super) fn is_in_progress(&self) -> bool {
         !matches!(self.phase, Phase::Running | Phase::Lingering { .. })
+    }
+
+    /// Whether only background processes are running, and are waited for.
+    pub(super) fn is_in_background(&self) -> bool {
+        matches!(self.phase, Phase::Background { .. })
     }
 
     /// Whether [`TreeStatus::cpu_us`] is needed now.
@@ -218,6 +232,13 @@ impl Termination {
             }
             Phase::Lingering { since } if now < since + LINGER_US => {
                 Action::Wait(next_check(since, now, u64::MAX))
+            }
+            Phase::Lingering { since } if status.awaits_background => {
+                self.phase = Phase::Background { since };
+                self.step(now, status)
+            }
+            Phase::Background { since } => {
+                Action::Wait(next_check(since, now, BACKGROUND_CHECK_US))
             }
             Phase::Lingering { since } => {
                 let grace = LeftoverGrace::new(now, self.grace_us, status.cpu_us);
@@ -311,6 +332,7 @@ mod tests {
     const RUNNING: TreeStatus = TreeStatus {
         main_ended: false,
         empty: false,
+        awaits_background: false,
         frozen: false,
         cpu_us: 0,
         kills_atomically: true,
@@ -366,6 +388,23 @@ mod tests {
         let mut p = Termination::new(0);
         check(&mut p, &[(0, LEFT, "Wait"), (LINGER_US, LEFT, "Wait"), (1_900_000, GONE, "Gone")]);
         assert!(!p.killed_leftovers());
+    }
+
+    #[test]
+    fn background_processes_are_checked_rarely_and_get_only_the_signals_of_a_running_task() {
+        let left = TreeStatus { awaits_background: true, ..LEFT };
+        let frozen = TreeStatus { frozen: true, ..left };
+        let hour = 3_600_000_000;
+        let mut p = Termination::new(30_000_000);
+        check(&mut p, &[(0, left, "Wait"), (LINGER_US, left, "Wait")]);
+        assert_eq!(p.step(hour, left), Action::Wait(Some(hour + BACKGROUND_CHECK_US)));
+
+        p.warn(hour);
+        check(&mut p, &[(hour, left, "Freeze"), (hour, frozen, "Warn"), (hour, left, "Wait")]);
+        let now = 2 * hour;
+        check(&mut p, &[(now, left, "Wait")]);
+        assert!(p.is_in_background() && p.stop(now));
+        check(&mut p, &[(now, left, "Freeze"), (now, frozen, "Terminate"), (now, GONE, "Gone")]);
     }
 
     #[test]

@@ -11,6 +11,7 @@ use super::support::*;
 
 const DONE: Ending = Ending::Exited { code: 0 };
 const HOUR_MS: u64 = 3_600_000;
+const NOTICE: &str = "windlass: processes that the task had left running were ended; `wait` for them if their work matters\n";
 
 /// A task that runs a `bash` script, with a grace period of an hour. FILE is a file in the node's
 /// directory.
@@ -61,7 +62,13 @@ fn a_busy_leftover_process_can_finish() {
 fn a_leftover_service_is_ended_and_the_outcome_says_so() {
     let service = "( trap 'echo bye; exit' TERM; sleep 1000 & wait ) &";
     check(service, |node, outcome| {
-        assert_eq!((outcome.output_bytes, outcome.output_truncated), (4, true), "{}", node.log());
+        let bytes = ("bye\n".len() + NOTICE.len()) as u64;
+        assert_eq!(
+            (outcome.output_bytes, outcome.output_truncated),
+            (bytes, true),
+            "{}",
+            node.log()
+        );
         let took = outcome.ended_us - outcome.started_us;
         assert!(took >= 2_000_000, "{took} µs");
     });
@@ -112,4 +119,44 @@ fn a_stop_that_is_read_before_the_exit_is_not_its_cause() {
 #[test]
 fn a_timeout_ends_leftover_processes_at_once() {
     check_ended(1_000, |_| {});
+}
+
+/// A script whose task waits for its background processes.
+fn waiting_script(node: &Node, text: &str) -> TaskSpec {
+    let mut spec = script(node, text);
+    spec.process.wait_for_background = true;
+    spec
+}
+
+#[test]
+fn background_processes_are_waited_for_only_after_a_success() {
+    for kind in kinds() {
+        let mut node = Node::with(Some(kind), 4000);
+        let idle = waiting_script(&node, "( sleep 4; : > FILE ) > /dev/null 2>&1 &");
+        let failing = waiting_script(&node, "sleep 1000 & exit 3");
+        node.start(&idle, &[1]);
+        node.start(&failing, &[2]);
+
+        let outcome = node.end(1);
+        assert_eq!((&outcome.ending, outcome.stopped), (&DONE, None), "{kind}");
+        assert_eq!((outcome.output_bytes, outcome.output_truncated), (0, false), "{kind}");
+        assert!(node.path("file").exists(), "{kind}");
+        assert_eq!(node.end(2).ending, Ending::Exited { code: 3 }, "{kind}");
+    }
+}
+
+#[test]
+fn a_stop_of_awaited_background_processes_is_the_cause_of_the_end() {
+    for kind in kinds() {
+        let mut node = Node::with(Some(kind), 4000);
+        let mut spec = waiting_script(&node, "sleep 1000 &");
+        let main = node.started(&spec, 1);
+        wait_until("the main process has ended", || !is_alive(main));
+        node.stop(1, StopCause::Cancel);
+        let outcome = node.end(1);
+        assert_eq!((outcome.stopped, outcome.output_bytes), (Some(StopCause::Cancel), 0), "{kind}");
+
+        spec.timeout_ms = 1_000;
+        assert_eq!(node.run(&spec, 2).stopped, Some(StopCause::Timeout), "{kind}");
+    }
 }

@@ -3,7 +3,6 @@
 //! Only comments and blank lines get no note, and a refused line does not stop the others.
 
 mod advice;
-mod background;
 mod entry;
 mod mail;
 mod name;
@@ -179,7 +178,9 @@ impl Reader<'_> {
         self.complete_variables(&mut draft);
         let shell = draft.env["SHELL"].clone();
         let advice = advice::on(&entry.command, &shell);
-        draft.task.command = background::command(shell, entry.command);
+        draft.task.command = vec![shell, "-c".to_owned(), entry.command];
+        // Cron leaves them alone, and any script may start some.
+        draft.task.process.wait_for_background = true;
         let home = draft.env.get("HOME").unwrap_or(&user.home);
         // Debian gives this home to users who have none, and its cron starts their jobs anyway.
         draft.task.cwd = if home == "/nonexistent" { "/".to_owned() } else { home.clone() };

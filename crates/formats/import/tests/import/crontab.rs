@@ -154,16 +154,12 @@ fn a_line_runs_as_the_user_of_its_crontab() {
 
 #[test]
 fn a_run_lasts_until_its_background_processes_have_ended() {
-    let line = "@daily (sleep 0.2 && echo late > file &) >/dev/null 2>&1; exit 3\n";
-    let import = crontab(line, false, &context());
-    let job = import.jobs[0].definition.instantiate(&[], Moment::default()).unwrap();
-    let command = &job.tasks[0].command;
-
-    let dir = tempfile::tempdir().unwrap();
-    let mut run = std::process::Command::new(&command[0]);
-    run.args(&command[1..]).current_dir(&dir);
-    assert_eq!(run.status().unwrap().code(), Some(3));
-    assert_eq!(std::fs::read_to_string(dir.path().join("file")).unwrap(), "late\n");
+    for command in ["/root/offsite.sh", "a &"] {
+        let import = crontab(&format!("@daily {command}\n"), false, &context());
+        let task = &import.jobs[0].definition.job.tasks[0];
+        assert_eq!(task.command, ["/bin/sh", "-c", command]);
+        assert!(task.process.wait_for_background);
+    }
 }
 
 #[test]

@@ -68,7 +68,7 @@ const RUN_FLAGS: [(&str, &str); 12] = [
     ("Several machines", "gang share-nodes first-only"),
     ("Limits", "memory-max cpus-max pids-max io-max enforce on-oom"),
     ("Checkpoints", "checkpoint checkpoint-every"),
-    ("The process", "run-as umask nice ulimit port children"),
+    ("The process", "run-as umask nice ulimit port wait-for-background children"),
     ("History", "keep keep-failed"),
 ];
 

@@ -21,4 +21,9 @@ fn output_filters_finish_and_killed_leftovers_are_reported() {
     let shown = node.windlass(&["run", "--", "sh", "-c", "sleep 1000 & exit 3"]);
     assert_eq!(shown.0.status.code(), Some(3));
     assert!(cut_short(&node, "2/main"));
+    let said = String::from_utf8_lossy(&shown.0.stderr);
+    assert!(
+        said.contains("windlass: processes that the task had left running were ended"),
+        "{said}"
+    );
 }

@@ -20,10 +20,18 @@ impl Faults {
             slurm: _,
             terminal: _,
             port,
+            wait_for_background,
         } = &*task.process;
 
         if *port {
             self.port(task);
+        }
+        if *wait_for_background {
+            let has_criu = task.checkpoint.as_ref().is_some_and(|checkpoint| checkpoint.criu);
+            let is_plain = task.container.get().is_none() && !has_criu;
+            let problem =
+                "cannot be used in a container or with `criu`; `wait` in the command instead";
+            self.check(is_plain, "process.wait_for_background", problem);
         }
         let is_umask = umask.is_none_or(|umask| umask <= 0o777);
         self.check(is_umask, "process.umask", "must be 0 to 0777");
@@ -133,6 +141,17 @@ mod tests {
     use crate::job::faults::tests::check;
     use crate::job::{RawWord, Ulimit};
     use crate::{Constraint, Counted};
+
+    #[test]
+    fn a_container_cannot_wait_for_background_processes() {
+        check(
+            |task| {
+                task.process.wait_for_background = true;
+                task.container.image = "busybox".into();
+            },
+            &["tasks[0].process.wait_for_background"],
+        );
+    }
 
     #[test]
     fn options_of_the_process_are_validated() {

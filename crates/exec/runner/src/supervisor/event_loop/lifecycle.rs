@@ -26,6 +26,9 @@ const PIPES_US: u64 = 2_000_000;
 const REAPS_PER_TURN: usize = 256;
 /// How often to look for orphans where that means reading all of `/proc`.
 const REAP_ORPHANS_US: u64 = 200_000;
+/// The last line of an attempt whose exit code says nothing about the work that was cut short.
+const LEFTOVERS_ENDED: &[u8] =
+    b"windlass: processes that the task had left running were ended; `wait` for them if their work matters\n";
 
 impl EventLoop {
     /// Reaps every child that has ended.
@@ -327,6 +330,10 @@ impl EventLoop {
                 self.writer.append(attempt, *stream, outcome.ended_us, &masks.apply_to_last(held));
             }
         }
+        if cut && running.stopped.is_none() {
+            self.writer.append(attempt, Stream::Stderr, outcome.ended_us, LEFTOVERS_ENDED);
+            outcome.output_bytes += LEFTOVERS_ENDED.len() as u64;
+        }
 
         self.report_end(
             attempt,
@@ -389,6 +396,7 @@ fn status(running: &mut RunningAttempt, now: u64) -> TreeStatus {
     TreeStatus {
         main_ended,
         empty: empty || running.has_abandoned_helpers,
+        awaits_background: running.awaits_background(),
         cpu_us: if counts { running.tree.cpu_us() } else { 0 },
         frozen: running.termination.is_frozen() && running.tree.is_frozen(),
         kills_atomically: running.tree.kills_atomically(),

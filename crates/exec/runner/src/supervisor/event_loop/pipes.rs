@@ -49,7 +49,8 @@ impl EventLoop {
             return;
         }
         let token = Token::Pipe { pipe_index, key, generation: running.generation };
-        let share = if running.main_exit.is_some() { Share::Ending } else { Share::Running };
+        let is_ending = running.main_exit.is_some() && !running.termination.is_in_background();
+        let share = if is_ending { Share::Ending } else { Share::Running };
         let stream = if pipe_index == 0 { Stream::Stdout } else { Stream::Stderr };
         let mut read = 0;
         while read < READ_MAX {

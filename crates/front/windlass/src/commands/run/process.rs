@@ -44,6 +44,12 @@ pub(super) struct ProcessArgs {
     /// It is also in WINDLASS_PORT. `windlass port-forward ID` makes it reachable from your machine.
     #[arg(long, hide_short_help = true)]
     port: bool,
+    /// Wait for processes that the command leaves running
+    ///
+    /// If the command exits with 0, the task lasts until all of them have ended. Otherwise, and without this flag, they
+    /// are ended after a few seconds. Not for containers.
+    #[arg(long, hide_short_help = true)]
+    wait_for_background: bool,
     /// Remove these permissions from new files: `027` (default: your umask)
     #[arg(long, value_name = "MASK", value_parser = parse_umask, hide_short_help = true)]
     umask: Option<u32>,
@@ -84,6 +90,7 @@ impl ProcessArgs {
             slurm: None,
             terminal: false,
             port: self.port,
+            wait_for_background: self.wait_for_background,
         }
     }
 }

@@ -315,6 +315,7 @@ fn process(process: &ProcessOptions) -> Vec<String> {
         slurm: _,
         terminal,
         port,
+        wait_for_background,
     } = process;
 
     let mut parts = Vec::new();
@@ -323,6 +324,9 @@ fn process(process: &ProcessOptions) -> Vec<String> {
     }
     if *port {
         parts.push("has a port".to_owned());
+    }
+    if *wait_for_background {
+        parts.push("waits for background processes".to_owned());
     }
 
     if stdin.is_some() {
