@@ -13,7 +13,7 @@ use serde_json::{Map, Value};
 const ORDER: &str = "name namespace type default choices description run_as labels cron seconds every \
     at from until zone container image rootfs command shell script cwd files path tree artifacts optional_artifacts env secrets named_secrets array items matrix cpus memory resources policy \
     attempts backoff base factor webhook slack discord teams ntfy mail receiver signal soft success params schedule * on not_on missed late \
-    failed recovered succeeded tasks";
+    failed recovered succeeded printed tasks";
 /// Maps whose keys are chosen by users, and so are only sorted.
 const FREE_MAPS: [&str; 8] =
     ["headers", "matrix", "labels", "params", "env", "secrets", "named_secrets", "counted"];

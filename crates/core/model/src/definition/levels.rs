@@ -1,6 +1,7 @@
 //! The level that a registered job needs. What the previous release understands needs none.
 
 use super::JobDefinition;
+use crate::job::alerts::AlertKind;
 use crate::level;
 
 impl JobDefinition {
@@ -14,6 +15,9 @@ impl JobDefinition {
         }
         if self.schedules.iter().any(|schedule| schedule.period.is_some()) {
             return level::PERIODS;
+        }
+        if self.alerts().any(|(_, alert)| alert.on == AlertKind::Printed) {
+            return level::SAFE_DEFAULTS;
         }
         self.job.level()
     }

@@ -54,6 +54,7 @@ pub(super) fn end(
     let Some(live) = run.tasks[element.task as usize].live.remove(&ordinal) else { return };
     debug_assert_eq!(live.number, attempt.number, "only an element's current attempt can end");
     record_start(run, outcome.started_us);
+    record_output(run, &outcome, context.level);
     let task = &mut run.tasks[element.task as usize];
     if spec.preemptible && task.live.is_empty() {
         state.sharing.holdings.preemptible.remove(&(element.run, element.task));
@@ -273,6 +274,13 @@ fn notify_dependents(state: &mut State, context: &mut Context, id: RunId, last: 
 pub(crate) fn record_start(run: &mut Run, started_us: u64) {
     if started_us > 0 && (run.started_us == 0 || started_us < run.started_us) {
         run.started_us = started_us;
+    }
+}
+
+/// Remembers that an attempt has written output, for the alert `printed` of a schedule.
+fn record_output(run: &mut Run, outcome: &Outcome, level: u32) {
+    if outcome.output_bytes > 0 && run.spec.source.is_some() && level >= level::SAFE_DEFAULTS {
+        run.has_printed = true;
     }
 }
 

@@ -54,6 +54,8 @@ pub struct Run {
     pub rerun_of: Option<RunId>,
     /// Whether its timeout was changed, so that nodes may know another.
     pub has_new_timeout: bool,
+    /// Whether it belongs to a registered job, and an attempt that has ended has written output.
+    pub has_printed: bool,
     /// The size of the results and lists that its attempts have written, in bytes.
     pub results_bytes: u64,
     /// Where its attempts have failed and succeeded.
@@ -327,6 +329,7 @@ impl Run {
             started_us: 0,
             rerun_of: None,
             has_new_timeout: false,
+            has_printed: false,
             results_bytes: 0,
             sites: Sites::default(),
             graph: topology.map(|topology| Box::new(GraphRun::new(topology))),

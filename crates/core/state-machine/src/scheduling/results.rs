@@ -266,6 +266,10 @@ impl Scheduler<'_> {
             Some((AlertKind::Succeeded, summary)) => {
                 self.succeeded(run, pending.tick);
                 self.tell(AlertKind::Succeeded, pending.tick, Some(run), summary);
+                if last.has_printed {
+                    let summary = format!("run {run} succeeded, and has written output");
+                    self.tell(AlertKind::Printed, pending.tick, Some(run), summary);
+                }
             }
             Some((_, summary)) => self.failed(run, last, pending.tick, &summary),
             None => {}

@@ -263,6 +263,7 @@ fn touched_run(id: RunId, run: &Run) -> Kind {
         held: run.held.as_deref().cloned().map(Into::into),
         started_us: run.started_us,
         has_new_timeout: run.has_new_timeout,
+        has_printed: run.has_printed,
         rerun_of: run.rerun_of.map_or(0, |run| run.0),
         results_bytes: run.results_bytes,
         sites: run.sites.to_messages(),

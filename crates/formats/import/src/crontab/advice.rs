@@ -30,7 +30,7 @@ pub(super) fn on(text: &str, shell: &str) -> Vec<String> {
     let outputs = || commands.iter().flat_map(|command| &command.outputs);
     if outputs().any(|file| file == "/dev/null") {
         advice.push(
-            "output is discarded; without `> /dev/null` Windlass keeps it, and mails nothing",
+            "output is discarded; without `> /dev/null` Windlass keeps it, and mails it only to `MAILTO`",
         );
     }
     let relative_output = outputs().find(|file| !file.starts_with(['/', '~', '$'])).map(|file| {

@@ -105,17 +105,18 @@ fn variables_hold_for_the_lines_below() {
 }
 
 #[test]
-fn failures_are_mailed_to_those_that_may_receive_mail() {
+fn failures_and_output_are_mailed_to_those_that_may_receive_mail() {
     let context = Context { mail_domains: Some(vec!["example.org".to_owned()]), ..context() };
     let text =
         "@daily a\nMAILTO=root, ann@example.org,b@other.org\n@daily b\nMAILTO=\"\"\n@daily c\n";
     let found = import::crontab(text, false, import::Cron::Debian, &context);
     let told = |job: &import::ImportedJob| {
         String::from_iter(
-            job.definition.alerts().map(|(at, alert)| format!("{at} {}", alert.target)),
+            job.definition.alerts().map(|(at, alert)| format!("{at} {};", alert.target)),
         )
     };
-    let expected = ["", "schedule[0].on.failed ann@example.org", ""];
+    let both = "schedule[0].on.failed ann@example.org;schedule[0].on.printed ann@example.org;";
+    let expected = ["", both, ""];
     assert_eq!(Vec::from_iter(found.jobs.iter().map(told)), expected);
     assert!(found.notes.iter().any(|note| note.text.starts_with("`root` gets no mail")));
 }

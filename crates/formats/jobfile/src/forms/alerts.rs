@@ -35,6 +35,10 @@ pub(super) struct Alerts {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Vec<json::Receiver>)]
     succeeded: Option<Receivers>,
+    /// The run of a tick has succeeded, and has written output.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Vec<json::Receiver>)]
+    printed: Option<Receivers>,
     /// A task of any run has begun to wait for an approval.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Vec<json::Receiver>)]
@@ -70,8 +74,9 @@ impl Alerts {
 
     /// Rewrites the names of the jobs that it starts.
     pub(super) fn rewrite_job_names(&mut self, rewrite: &dyn Fn(&str) -> String) {
-        let Alerts { missed, late, failed, recovered, succeeded, approval, runs: _ } = self;
-        let lists = [missed, late, failed, recovered, succeeded, approval];
+        let Alerts { missed, late, failed, recovered, succeeded, printed, approval, runs: _ } =
+            self;
+        let lists = [missed, late, failed, recovered, succeeded, printed, approval];
         for receiver in lists.into_iter().flatten().flat_map(OneOrList::items_mut) {
             match receiver {
                 Receiver::Fields(fields) => fields.job = fields.job.as_deref().map(rewrite),
@@ -91,6 +96,7 @@ impl Alerts {
             AlertKind::Failed => self.failed.as_ref(),
             AlertKind::Recovered => self.recovered.as_ref(),
             AlertKind::Succeeded => self.succeeded.as_ref(),
+            AlertKind::Printed => self.printed.as_ref(),
             AlertKind::Approval => self.approval.as_ref(),
         }
     }
@@ -129,6 +135,7 @@ impl From<&[Alert]> for Alerts {
             failed: of(AlertKind::Failed),
             recovered: of(AlertKind::Recovered),
             succeeded: of(AlertKind::Succeeded),
+            printed: of(AlertKind::Printed),
             approval: of(AlertKind::Approval),
             runs: None,
         }

@@ -192,7 +192,7 @@ fn refuse_schedule_settings(on: &Alerts, has_deadline: bool, faults: &mut dyn Re
         faults.add_at_key(key, "is for schedules, and the job has no `schedule`", None);
     };
 
-    for kind in [AlertKind::Missed, AlertKind::Late, AlertKind::Recovered] {
+    for kind in [AlertKind::Missed, AlertKind::Late, AlertKind::Recovered, AlertKind::Printed] {
         if on.count(kind).is_some() {
             refuse(&format!("on.{kind}"));
         }

@@ -1,4 +1,5 @@
 //! Finds what has failed in the run of an alert, and what it has last written: to stderr, or else to stdout.
+//! For `printed`, it finds what an element has written.
 
 use std::time::Duration;
 
@@ -33,6 +34,9 @@ pub(super) async fn find(handle: &Handle, alert: &Webhook) -> Cause {
 }
 
 async fn fill(cause: &mut Cause, handle: &Handle, alert: &Webhook) -> Option<()> {
+    if alert.kind == AlertKind::Printed {
+        return fill_printed(cause, handle, alert).await;
+    }
     let run = handle.runs().get(&alert.run.to_string(), &FAILED, 20).await.ok()?;
     let task = |element: &ElementStatus| &run.spec.tasks[element.element.task as usize];
     let failed = if alert.kind == AlertKind::Failed {
@@ -51,6 +55,22 @@ async fn fill(cause: &mut Cause, handle: &Handle, alert: &Webhook) -> Option<()>
             break;
         }
     }
+    Some(())
+}
+
+/// Quotes both streams of the first attempt that has written anything.
+async fn fill_printed(cause: &mut Cause, handle: &Handle, alert: &Webhook) -> Option<()> {
+    let run = handle.runs().get(&alert.run.to_string(), &[TaskState::Succeeded], 20).await.ok()?;
+    cause.details = details(&run, None, alert.job.is_empty());
+
+    let id = run.elements.iter().find_map(|element| {
+        let printed = element.attempts.iter().find(|attempt| {
+            attempt.outcome.as_ref().is_some_and(|outcome| outcome.output_bytes > 0)
+        })?;
+        Some(format!("{}#{}", element.id, printed.number))
+    })?;
+    let end = handle.runs().end_of_output(&id, Streams::Both, BYTES_MAX).await.ok()?;
+    cause.output = String::from_utf8_lossy(&end).into_owned();
     Some(())
 }
 

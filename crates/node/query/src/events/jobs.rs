@@ -35,8 +35,8 @@ pub(super) fn alert(alert: &RaisedAlert, time_ms: u64) -> Event {
         AlertKind::Missed => EventKind::ScheduleMissed,
         AlertKind::Late => EventKind::ScheduleLate,
         AlertKind::Failed => EventKind::ScheduleFailed,
-        // Schedules raise neither of the last two. The events of the run tell about those.
-        AlertKind::Recovered | AlertKind::Succeeded | AlertKind::Approval => {
+        // Schedules raise none of the last three. The events of the run tell about those.
+        AlertKind::Recovered | AlertKind::Succeeded | AlertKind::Printed | AlertKind::Approval => {
             EventKind::ScheduleRecovered
         }
     };

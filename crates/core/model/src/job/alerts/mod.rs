@@ -33,6 +33,8 @@ named_enum! {
         Recovered = "recovered",
         /// A run has succeeded.
         Succeeded = "succeeded",
+        /// The run of a tick has succeeded, and has written output.
+        Printed = "printed",
         /// A task has begun to wait for an approval.
         Approval = "approval",
     }

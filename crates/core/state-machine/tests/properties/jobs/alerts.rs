@@ -1,12 +1,12 @@
 //! Alerts and their receivers.
 
-use model::definition::AlertKind::{self, Failed, Late, Missed, Recovered};
+use model::definition::AlertKind::{self, Failed, Late, Missed, Printed, Recovered};
 use model::definition::{Alert, AlertTarget};
 use model::{RunId, SecretRef, level};
 use proto::record::{EndWebhook, FailWebhook, command::Kind};
 
 use super::support::*;
-use crate::steps::{create_token, revoke_token};
+use crate::steps::{create_token, report, revoke_token};
 use crate::world::{World, rendered, restored};
 
 fn start(on: AlertKind, job: &str) -> Alert {
@@ -35,6 +35,28 @@ fn each_kind_of_alert_reaches_only_its_own_webhook() {
         let [one] = waiting[..] else { panic!("{waiting:?}") };
         assert_eq!((&*one.job, &*one.kind, one.tick_ms), ("nightly", kind.name(), tick_ms));
         assert!(one.url.ends_with(kind.name()) && !one.allow_loopback, "{one:?}");
+    }
+}
+
+#[test]
+fn only_a_success_with_output_from_any_element_is_told_as_printed() {
+    for (output_bytes, how, expected) in [(0, SUCCESS, 0), (1, SUCCESS, 1), (1, FAILURE, 0)] {
+        let mut definition = nightly(|schedule| schedule.alerts = vec![webhook(Printed)]);
+        let array = model::ArraySpec { first: 0, last: 1, step: 1, parallel_max: 0 };
+        definition.job.tasks[0].array = Some(array);
+        let mut world = World::with_job(&definition);
+        world.tick([1]);
+        world.place(1, 1);
+        let Some(Kind::Report(mut ended)) = report(&world.state, 0, 0, SUCCESS, false) else {
+            unreachable!()
+        };
+        ended.ends[0].outcome.as_mut().unwrap().output_bytes = output_bytes;
+        world.accept(Kind::Report(ended));
+        assert_eq!(rendered(&restored(&world.state, 100)), rendered(&world.state));
+
+        world.end(1, how);
+        let kinds = Vec::from_iter(world.state.webhooks().after(0).map(|one| one.kind.as_str()));
+        assert_eq!(kinds, vec!["printed"; expected]);
     }
 }
 

@@ -136,6 +136,18 @@ fn the_mailto_of_a_crontab_gets_failures() {
     assert_eq!(smtp.mails(1)[0]["to"][0], "ann@example.org");
 }
 
+#[test]
+fn the_mailto_of_a_crontab_gets_the_output_of_a_success() {
+    let node = Home::new().up();
+    let smtp = with_mail(&node);
+    write(&node, "crontab", "MAILTO=ann@example.org\n0 0 29 2 * echo disk full | tr a-z A-Z\n");
+    done(line(&node, "import crontab crontab"));
+    let job = line(&node, "job ls --json").json()["jobs"][0]["name"].take();
+    done(run_tick(&node, job.as_str().unwrap()));
+    let mail = smtp.mails(1).remove(0);
+    assert!(mail["text"].as_str().unwrap().contains("DISK FULL"), "{mail}");
+}
+
 /// Checks a request against the documentation of its service, and returns what is shown as plain text.
 fn literal_text(service: &str, Request { headers, body, .. }: &Request) -> String {
     let texts = |parts: &Value, list: &str, kinds: &[&str]| {
