@@ -103,7 +103,7 @@ pub(super) const UNIT: Table = Table(&[
     taken("Description Documentation", "is not needed"),
     taken(
         "WantedBy RequiredBy Also Alias DefaultInstance DefaultDependencies RefuseManual*",
-        "is not needed: a registered job is active",
+        "is not needed: a job needs no enabling",
     ),
     taken(
         "ConditionPathExists ConditionPathIsDirectory ConditionFileNotEmpty ConditionFileIsExecutable",

@@ -6,6 +6,7 @@ mod disk;
 mod machine;
 mod register;
 mod report;
+mod timer;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -206,7 +207,7 @@ async fn import_kubernetes(args: KubernetesArgs, target: &Target) -> Result<u8, 
 
 async fn import_systemd(args: SystemdArgs, target: &Target) -> Result<u8, Failure> {
     let SystemdArgs { timer: path, service, user, choices, common } = args;
-    let report = {
+    let mut report = {
         let context = common.context(choices.into())?;
         let (timer_name, text) = read_text(&or_template(path.clone()), import::BYTES_MAX)?;
         let timer = UnitFile { path: &path.to_string_lossy(), text: &text };
@@ -220,6 +221,10 @@ async fn import_systemd(args: SystemdArgs, target: &Target) -> Result<u8, Failur
         common.read_for_node(context, target, files, read).await?
     };
     let is_of_user = user || path.parent().is_some_and(|above| above.ends_with("systemd/user"));
+    if timer::is_off(&path, &or_template(path.clone()), is_of_user) {
+        timer::pause_if_new(&mut report, target, common.dry_run).await?;
+        return common.finish(report, target, "systemd does not start the timer").await;
+    }
     let advice = format!(
         "the timer runs as well until you stop it: `systemctl{} disable --now {}`",
         if is_of_user { " --user" } else { "" },

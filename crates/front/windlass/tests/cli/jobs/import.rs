@@ -94,6 +94,33 @@ fn a_timer_has_its_drop_ins_and_keeps_its_passwords_secret() {
 }
 
 #[test]
+fn a_timer_that_is_off_is_paused_unless_its_job_is_registered() {
+    let node = Home::new().up();
+    let home = node.home().path();
+    std::fs::create_dir(home.join("systemd")).unwrap();
+    let systemctl = r#"for unit; do :; done; echo "FragmentPath=$PWD/systemd/$unit"; cat state"#;
+    testkit::write_script(&home.join("bin/systemctl"), systemctl);
+    let is_paused = |name: &str, file_state: &str, active_state: &str| {
+        let timer = format!("systemd/{name}.timer");
+        write(&node, &timer, "[Timer]\nOnCalendar=*-02-29 03:07\n");
+        write(&node, &format!("systemd/{name}.service"), "[Service]\nExecStart=/bin/true\n");
+        write(&node, "state", &format!("UnitFileState={file_state}\nActiveState={active_state}\n"));
+        let mut import = node.command(&["import", "systemd", &timer, "--json"]);
+        import.env("PATH", format!("{}/bin:/usr/bin:/bin", home.display()));
+        let output = import.output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        let said: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+        said["jobs"][0]["paused"] == true
+    };
+
+    assert!(!is_paused("a", "enabled", "inactive"));
+    assert!(!is_paused("b", "disabled", "active"));
+    assert!(!is_paused("a", "disabled", "inactive"), "it was disabled after its import");
+    assert!(is_paused("c", "disabled", "inactive"));
+    assert!(done(node.windlass(&["schedule", "ls"])).contains("paused"));
+}
+
+#[test]
 fn a_disabled_job_is_paused_and_has_its_template() {
     let node = Home::new().up();
     let nomad = r##"job "a" {
