@@ -13,7 +13,7 @@ use timetable::{Timetable, Zones};
 use crate::context::Context;
 use crate::outcome::{Outcome, warn};
 use crate::report::{Entry, Import, ImportedJob, Place, Verdict};
-use crate::text::name_part;
+use crate::text::{has_url_with_password, name_part};
 use crate::volumes;
 
 /// Ticks that fall into an outage do not run.
@@ -164,6 +164,7 @@ impl Draft {
 
         let has_directory = has_files || job.tasks.iter().any(|task| task.files.names_any());
         for task in &mut job.tasks {
+            make_urls_secret(task);
             let values = task.env.iter_mut().map(|(_, value)| value);
             for text in task.command.iter_mut().chain(values).chain([&mut task.cwd]) {
                 *text = escape(text);
@@ -177,6 +178,17 @@ impl Draft {
         }
 
         JobDefinition { schedules, ..JobDefinition::new(job) }
+    }
+}
+
+/// Turns the variables that have a URL with a password into secrets.
+fn make_urls_secret(task: &mut TaskSpec) {
+    for (name, value) in std::mem::take(&mut task.env) {
+        if has_url_with_password(&name, &value) {
+            task.secrets.push(Secret { name, key: 0, value: value.into_bytes() });
+        } else {
+            task.env.push((name, value));
+        }
     }
 }
 

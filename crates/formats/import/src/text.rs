@@ -12,6 +12,16 @@ pub(crate) fn names_secret(name: &str) -> bool {
     ["PASS", "SECRET", "TOKEN", "KEY", "CREDENTIAL"].iter().any(|word| name.contains(word))
 }
 
+/// Whether a variable has a URL with a password, such as `postgres://ann:PASSWORD@db/sales`, and can be a secret.
+pub(crate) fn has_url_with_password(name: &str, value: &str) -> bool {
+    let has_password = |after_scheme: &str| {
+        let authority = after_scheme.split(['/', ' ']).next().unwrap_or_default();
+        let login = authority.rsplit_once('@').and_then(|(login, _)| login.split_once(':'));
+        login.is_some_and(|(_, password)| !password.is_empty())
+    };
+    is_variable(name) && value.split("://").skip(1).any(has_password)
+}
+
 /// The text with `-` for the characters that a name cannot have.
 pub(crate) fn name_part(text: &str) -> String {
     let parts = text.split(|c: char| !c.is_ascii_alphanumeric() && !"._-".contains(c));

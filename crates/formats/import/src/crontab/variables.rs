@@ -6,7 +6,7 @@ use calendar::Zone;
 
 use crate::context::Disk;
 use crate::report::Verdict;
-use crate::text::{is_variable, names_secret};
+use crate::text::{has_url_with_password, is_variable, names_secret};
 
 /// Every job gets a copy of all variables, so their size is limited.
 const BYTES_MAX: usize = 64 << 10;
@@ -53,7 +53,8 @@ pub(super) fn of_machine(has_locale: bool, disk: &dyn Disk) -> BTreeMap<String, 
 
 /// Whether a variable holds a password or the like, which only the user of the crontab could read.
 pub(super) fn is_secret(name: &str, value: &str) -> bool {
-    is_variable(name) && names_secret(name) && !value.is_empty()
+    let is_named = is_variable(name) && names_secret(name) && !value.is_empty();
+    is_named || has_url_with_password(name, value)
 }
 
 fn unquoted(text: &str) -> &str {

@@ -13,7 +13,7 @@ use crate::choices::Flag;
 use crate::context::{Content, Context};
 use crate::outcome::{Outcome, all, decision, refusal, warn};
 use crate::report::BYTES_MAX;
-use crate::text::{is_variable, names_secret};
+use crate::text::{has_url_with_password, is_variable, names_secret};
 
 /// What the files of a service set.
 #[derive(Default)]
@@ -73,7 +73,7 @@ impl Files {
                 ignored += 1;
                 continue;
             }
-            if is_private || names_secret(&name) {
+            if is_private || names_secret(&name) || has_url_with_password(&name, &value) {
                 secrets.insert(name.clone());
             }
             self.values.insert(name, value);

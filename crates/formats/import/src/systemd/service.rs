@@ -14,6 +14,7 @@ use super::values::{Specifiers, boolean, span_ms};
 use crate::context::{Context, User};
 use crate::job::Draft;
 use crate::outcome::{Outcome, all, refusal, warn};
+use crate::text::has_url_with_password;
 
 /// The names of the exit codes from 64 on, as in sysexits.h.
 const EXIT_NAMES: [&str; 15] = [
@@ -76,6 +77,8 @@ impl<'a> Service<'a> {
         }
         // The files override `Environment=`, wherever that stands.
         draft.env.extend(files.values);
+        let urls = draft.env.iter().filter(|(name, value)| has_url_with_password(name, value));
+        files.secrets.extend(urls.map(|(name, _)| name.clone()));
 
         if draft.run_as.is_empty() {
             draft.run_as = manager.user.name.clone();

@@ -177,6 +177,16 @@ fn a_job_has_the_variables_of_the_machine_and_keeps_passwords_secret() {
 }
 
 #[test]
+fn a_url_with_a_password_is_a_secret() {
+    let disk = &Files(&[("/etc/environment", "http_proxy=http://ada:pw@proxy:3128\n")]);
+    let text = "A=ssh://git@host:22/a\nB=http://host:80/a@b\nDB=postgres://u:pw@db/a\n@daily a\n";
+    let import = crontab(text, false, &Context { disk, ..context() });
+    common::check(&import, text, "Taken DB: is a secret");
+    let secrets = import.jobs[0].definition.job.tasks[0].secrets.iter();
+    assert_eq!(Vec::from_iter(secrets.map(|secret| secret.name.as_str())), ["DB", "http_proxy"]);
+}
+
+#[test]
 fn names_are_readable_stable_and_unique() {
     for command in [
         "/opt/sync.sh",

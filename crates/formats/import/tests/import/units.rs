@@ -115,6 +115,17 @@ fn private_values_become_secrets() {
 }
 
 #[test]
+fn a_url_with_a_password_stays_out_of_variables_and_commands() {
+    let fields = "EnvironmentFile=/public\nEnvironment=B=amqp://u:hunter2@mq";
+    let import = |fields: &str| with_file(fields, "/public", "A=mysql://u:hunter2@db/a", context());
+    let found = import(fields);
+    assert!(!show(&found).contains("hunter2"));
+    assert_eq!(found.jobs[0].definition.job.tasks[0].secrets.len(), 2);
+    let in_command = import(&format!("{fields}\nExecStartPre=/b $B"));
+    check(&in_command, "", "Refused ExecStartPre: `$B` is a secret");
+}
+
+#[test]
 fn a_missing_file_of_variables_needs_a_decision_unless_it_is_optional() {
     let import =
         |value, context| with_file(&format!("EnvironmentFile={value}"), "b", "A=1", context);
