@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use calendar::{Expression, Zone};
-use model::definition::{CatchUp, CatchUpPolicy, Overlap, escape};
+use model::definition::{CatchUp, CatchUpPolicy, Overlap, Timing, escape};
 use model::job::{is_name, is_simple_name};
 use model::{JobDefinition, JobSpec, OnLost, Pull, ScheduleSpec, Secret, TaskSpec, Upload, Volume};
 use timetable::{Timetable, Zones};
@@ -66,6 +66,14 @@ impl Draft {
     pub(crate) fn make_secret(&mut self, name: &str) {
         let value = self.env.remove(name).unwrap_or_default().into_bytes();
         self.task.secrets.push(Secret { name: name.to_owned(), key: 0, value });
+    }
+
+    /// Lets the runs of a line or a timer fail if their node is away for long. Call it once the schedules are set.
+    pub(crate) fn limit_wait_for_node(&mut self, context: &Context<'_>) {
+        if context.node.is_some() {
+            let waits = self.schedules.iter().map(|schedule| wait_for_node_ms(&schedule.timing));
+            self.task.pending_timeout_ms = waits.min().unwrap_or_default();
+        }
     }
 
     /// Keeps a line or a timer from replacing the same one of another machine, which would then run nowhere.
@@ -178,6 +186,28 @@ impl Draft {
         }
 
         JobDefinition { schedules, ..JobDefinition::new(job) }
+    }
+}
+
+/// How long a run waits for its node: at most until the next tick, or all of them would start at once when a server
+/// that was off returns.
+fn wait_for_node_ms(timing: &Timing) -> u64 {
+    const MINUTE_MS: u64 = 60_000;
+    const HOUR_MS: u64 = 60 * MINUTE_MS;
+    const LONGEST_MS: u64 = 12 * HOUR_MS;
+
+    match timing {
+        Timing::Cron { expression, seconds } => {
+            let fields = expression.split(' ').skip(usize::from(*seconds));
+            let mut has_several = fields.map(|field| field.contains(['*', ',', '-', '/']));
+            match (has_several.next(), has_several.next()) {
+                (Some(true), _) => MINUTE_MS,
+                (_, Some(true)) => HOUR_MS,
+                _ => LONGEST_MS,
+            }
+        }
+        Timing::Every(ms) => (*ms).clamp(MINUTE_MS, LONGEST_MS),
+        Timing::At(_) => LONGEST_MS,
     }
 }
 

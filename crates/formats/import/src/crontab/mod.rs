@@ -186,12 +186,10 @@ impl Reader<'_> {
         draft.task.cwd = if home == "/nonexistent" { "/".to_owned() } else { home.clone() };
         draft.stdin = entry.input.map(String::into_bytes);
 
-        if self.context.node.is_some() {
-            draft.task.pending_timeout_ms = wait_for_node_ms(&entry.expression);
-        }
         let schedule = ScheduleSpec { alerts: self.alerts.clone(), ..schedule(&entry.expression) };
         draft.schedules =
             vec![ScheduleSpec { zone, overlap: Overlap::Allow, catch_up: NO_CATCH_UP, ..schedule }];
+        draft.limit_wait_for_node(self.context);
 
         if draft.finish(&mut self.import, number, self.context) {
             let warnings = entry.warnings.into_iter().map(|text| ("job", text));
@@ -214,18 +212,6 @@ impl Reader<'_> {
             }
         }
     }
-}
-
-/// How long a run waits for its node: at most until the next tick, or all of them would start at once when a server
-/// that was off returns.
-fn wait_for_node_ms(expression: &str) -> u64 {
-    let mut has_several = expression.split(' ').map(|field| field.contains(['*', ',', '-', '/']));
-    let minutes = match (has_several.next(), has_several.next()) {
-        (Some(true), _) => 1,
-        (_, Some(true)) => 60,
-        _ => 12 * 60,
-    };
-    minutes * 60_000
 }
 
 /// When clocks are changed, cron treats a job as one for certain times unless its minute or its hour

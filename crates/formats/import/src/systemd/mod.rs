@@ -94,6 +94,7 @@ pub fn systemd(
             note_user(&mut import, &draft, &manager);
             let name = kept_name(stem(unit), context);
             let mut draft = Draft { name, schedules, ..draft };
+            draft.limit_wait_for_node(context);
             draft.avoid_taken_name(&mut import, 0, context);
             draft.finish(&mut import, 0, context);
         }

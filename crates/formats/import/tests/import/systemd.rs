@@ -193,3 +193,19 @@ fn a_timer_names_its_service() {
     );
     common::check(&systemd("a@.timer", "", "", &context()), "", "Refused file: is a template");
 }
+
+#[test]
+fn a_run_waits_for_its_node_at_most_until_the_next_tick() {
+    let on_node = Context { node: Some("db1".to_owned()), ..context() };
+    for (fields, minutes) in [
+        ("OnCalendar=daily", 720),
+        ("OnCalendar=*-*-* *:05:30", 60),
+        ("OnCalendar=daily\nOnCalendar=*:0/5", 1),
+        ("OnUnitActiveSec=15min", 15),
+    ] {
+        let timer = format!("[Timer]\n{fields}\n");
+        let import = systemd("a.timer", &timer, "[Service]\nExecStart=/a\n", &on_node);
+        let task = &import.jobs[0].definition.job.tasks[0];
+        assert_eq!(task.pending_timeout_ms, minutes * 60_000, "{fields}");
+    }
+}
