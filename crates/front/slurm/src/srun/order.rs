@@ -40,8 +40,8 @@ pub(super) fn all(
     };
 
     let text = |name: &str| job.variables.get(name).map_or("", String::as_str);
-    let appends =
-        flags.job.open_mode.as_deref().map_or(text("OPEN_MODE") == "a", |mode| mode == "append");
+    let job_appends = text("OPEN_MODE") == "a" || job.variables.contains_key("RESTART_COUNT");
+    let appends = flags.job.open_mode.as_deref().map_or(job_appends, |mode| mode == "append");
     let id = job.number("JOB_ID").unwrap_or(0);
 
     let mut orders = Vec::new();

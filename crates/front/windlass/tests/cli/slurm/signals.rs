@@ -50,6 +50,16 @@ fn a_job_requeues_itself_under_the_same_id_although_it_exits_at_once() {
     refused(site.sh("scontrol requeue 2"), "has ended");
 }
 
+#[test]
+fn a_step_of_a_requeued_job_appends_to_its_file() {
+    let site = Site::new();
+    let script = r"trap '' TERM; srun -o step.out echo ${SLURM_RESTART_COUNT-0}
+        test $SLURM_RESTART_COUNT || scontrol requeue $SLURM_JOB_ID";
+    site.out("echo old > step.out");
+    site.batch("", script);
+    assert_eq!(read(&site, "step.out"), "0\n1\n");
+}
+
 /// In a job that requeues itself, the command gets the job's SIGTERM, sometimes before it has its response.
 #[test]
 fn a_requeue_succeeds_although_sigterm_is_faster_than_the_response() {
