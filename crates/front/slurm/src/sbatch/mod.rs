@@ -86,6 +86,9 @@ pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u
         Some(_) => Default::default(),
         None => read(given.script.first().map(Path::new))?,
     };
+    if let Some(warning) = script::ignored_directive(&script) {
+        warn("sbatch", &warning);
+    }
     let given_flags = &words[..words.len() - given.script.len()];
     if mixes_kinds_of_memory(given_flags) || mixes_kinds_of_memory(&directives) {
         let warning =

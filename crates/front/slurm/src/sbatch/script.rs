@@ -41,11 +41,33 @@ pub(super) fn directives(script: &[u8]) -> Result<Vec<OsString>, String> {
             Some(rest) => words.extend(
                 split(rest).ok_or_else(|| format!("line {number}: a quote is not closed"))?,
             ),
-            None if line.trim().is_empty() || line.trim_start().starts_with('#') => {}
-            None => break,
+            None if is_command(&line) => break,
+            None => {}
         }
     }
     Ok(words)
+}
+
+/// A warning about the first `#SBATCH` line that does not count.
+pub(super) fn ignored_directive(script: &[u8]) -> Option<String> {
+    let mut is_late = false;
+    for (line, number) in String::from_utf8_lossy(script).lines().zip(1..) {
+        is_late |= is_command(line);
+        if !line.trim_start().starts_with(DIRECTIVE) {
+            continue;
+        }
+        if is_late {
+            return Some(format!("line {number} is ignored; move it above the first command"));
+        }
+        if !line.starts_with(DIRECTIVE) {
+            return Some(format!("line {number} is ignored; remove the space before `#SBATCH`"));
+        }
+    }
+    None
+}
+
+fn is_command(line: &str) -> bool {
+    !line.trim().is_empty() && !line.trim_start().starts_with('#')
 }
 
 /// Splits a line at spaces, with quotes and backslashes, up to a comment. Nothing is expanded.
@@ -86,6 +108,14 @@ mod tests {
             directives(script.as_bytes()).unwrap(),
             ["-J", "two words", "-c2", "-H", "--comment=", "-o", "$HOME/a b"]
         );
+    }
+
+    #[test]
+    fn an_indented_or_late_directive_is_named() {
+        let warning = |lines: &str| ignored_directive(format!("#!/bin/sh\n{lines}").as_bytes());
+        assert_eq!(warning("#SBATCH -n2\n##SBATCH -n3\ntrue\n# SBATCH\n"), None);
+        assert!(warning(" #SBATCH -n2\n").unwrap().starts_with("line 2 is ignored; remove"));
+        assert!(warning("true\n#SBATCH -n2\n").unwrap().starts_with("line 3 is ignored; move"));
     }
 
     #[test]
