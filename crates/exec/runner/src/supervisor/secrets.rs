@@ -78,12 +78,14 @@ fn is_credential(name: &str, value: &str) -> bool {
     if ends_with(&PASSWORD_ENDINGS) || PASSWORD_WORDS.contains(&last_word) {
         return true;
     }
-    if ends_with(&KEY_ENDINGS) || has_word(&["PASSWORD"]) {
-        return value.len() >= KEY_BYTES_MIN;
-    }
 
-    let mut runs = value.split(|c: char| !c.is_ascii_alphanumeric());
-    has_word(&DOUBTFUL_WORDS) && runs.any(looks_generated)
+    let is_generated = || value.split(|c: char| !c.is_ascii_alphanumeric()).any(looks_generated);
+    if ends_with(&KEY_ENDINGS) || has_word(&["PASSWORD"]) {
+        // Such as `<|im_end|>`, a token of a language model.
+        let is_markup = value.starts_with('<') && value.ends_with('>') && !is_generated();
+        return value.len() >= KEY_BYTES_MIN && !is_markup;
+    }
+    has_word(&DOUBTFUL_WORDS) && is_generated()
 }
 
 /// Whether these letters and digits are hardly a word or a number.
@@ -126,6 +128,7 @@ mod tests {
             "REGION=eu-west-1",
             "SORT_KEY=name",
             "MAX_TOKENS=100000000",
+            "EOS_TOKEN=<|im_end|>",
             "ASK_PASS=false",
             "PASSWORD_FILE=/etc/password",
             "SHORT_PASSWORD=1",
