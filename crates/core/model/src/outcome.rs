@@ -136,6 +136,8 @@ pub struct Outcome {
     /// Whether the output may be incomplete: the pipes were still open after the grace period, or
     /// processes that the task had left behind had to be killed.
     pub output_truncated: bool,
+    /// Whether a secret was replaced in its standard output.
+    pub stdout_masked: bool,
     /// Its job, if it ran at such a service.
     pub remote: Rare<RemoteJob>,
     /// What it has written for other tasks.
@@ -161,6 +163,7 @@ impl Outcome {
             output_bytes: 0,
             output_dropped_bytes: 0,
             output_truncated: false,
+            stdout_masked: false,
             remote: Rare::default(),
             results: Rare::default(),
             usage: Rare::default(),

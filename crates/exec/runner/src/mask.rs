@@ -24,6 +24,15 @@ pub(crate) struct Masks {
     searcher: AhoCorasick,
 }
 
+/// How far the masking of one stream has come.
+#[derive(Debug, Default)]
+pub(crate) struct Masking {
+    /// What has been read and may be the beginning of a secret.
+    held: Vec<u8>,
+    /// Whether a secret has been replaced.
+    pub(crate) has_masked: bool,
+}
+
 impl Masks {
     /// The masks for these values; `None` if there is nothing to mask.
     pub(crate) fn new<'a>(
@@ -50,19 +59,29 @@ impl Masks {
         Ok(Some(Box::new(Masks { texts, is_first, longest, searcher })))
     }
 
-    /// Masks the next bytes of a stream. An end that may be the beginning of a secret is left in
-    /// `held`, and comes before the next bytes.
-    pub(crate) fn apply<'a>(&self, held: &mut Vec<u8>, bytes: &'a [u8]) -> Cow<'a, [u8]> {
-        if held.is_empty() {
-            return self.replace(bytes, Some(held));
+    /// Masks the next bytes of a stream. An end that may be the beginning of a secret is held
+    /// back, and comes before the next bytes.
+    pub(crate) fn apply<'a>(&self, stream: &mut Masking, bytes: &'a [u8]) -> Cow<'a, [u8]> {
+        if stream.held.is_empty() {
+            let masked = self.replace(bytes, Some(&mut stream.held));
+            stream.has_masked |= matches!(masked, Cow::Owned(_));
+            return masked;
         }
-        let mut joined = std::mem::take(held);
+        let mut joined = std::mem::take(&mut stream.held);
         joined.extend_from_slice(bytes);
-        self.replace(&joined, Some(held)).into_owned().into()
+        self.apply(stream, &joined).into_owned().into()
+    }
+
+    /// Masks what is still held back at the end of a stream.
+    pub(crate) fn finish(&self, stream: &mut Masking) -> Vec<u8> {
+        let held = std::mem::take(&mut stream.held);
+        let masked = self.apply_to_last(&held);
+        stream.has_masked |= matches!(masked, Cow::Owned(_));
+        masked.into_owned()
     }
 
     /// Masks bytes that nothing follows.
-    pub(crate) fn apply_to_last<'a>(&self, bytes: &'a [u8]) -> Cow<'a, [u8]> {
+    fn apply_to_last<'a>(&self, bytes: &'a [u8]) -> Cow<'a, [u8]> {
         self.replace(bytes, None)
     }
 
@@ -89,6 +108,7 @@ impl Masks {
         }
     }
 
+    /// The result is borrowed unless something was replaced.
     fn replace<'a>(&self, bytes: &'a [u8], held: Option<&mut Vec<u8>>) -> Cow<'a, [u8]> {
         let end_from =
             |from| if held.is_some() { self.undecided(bytes, from) } else { bytes.len() };
@@ -157,11 +177,12 @@ mod tests {
     }
 
     fn masked(values: &[&str], writes: &[&str]) -> String {
-        let (masks, mut held, mut all) = (masks(values), Vec::new(), Vec::new());
+        let (masks, mut stream, mut all) = (masks(values), Masking::default(), Vec::new());
         for write in writes {
-            all.extend_from_slice(&masks.apply(&mut held, write.as_bytes()));
+            all.extend_from_slice(&masks.apply(&mut stream, write.as_bytes()));
         }
-        all.extend_from_slice(&masks.apply_to_last(&held));
+        all.extend(masks.finish(&mut stream));
+        assert_eq!(stream.has_masked, all != writes.concat().into_bytes());
         String::from_utf8(all).unwrap()
     }
 
@@ -176,7 +197,7 @@ mod tests {
 
     #[test]
     fn only_what_may_become_a_secret_is_held_back() {
-        let (masks, mut held) = (masks(&["sesame"]), Vec::new());
+        let (masks, mut held) = (masks(&["sesame"]), Masking::default());
         assert_eq!(&*masks.apply(&mut held, b"50% sesame"), b"50% ***");
         assert_eq!(&*masks.apply(&mut held, b" says ses"), b" says ");
         assert_eq!(&*masks.apply(&mut held, b"sion"), b"session");

@@ -180,6 +180,7 @@ impl From<Outcome> for job::Outcome {
             output_bytes: outcome.output_bytes,
             output_dropped_bytes: outcome.output_dropped_bytes,
             output_truncated: outcome.output_truncated,
+            stdout_masked: outcome.stdout_masked,
             remote: outcome.remote.get().cloned().map(|model::RemoteJob { id, interruption }| {
                 Box::new(job::RemoteJob { id, interruption })
             }),
@@ -228,6 +229,7 @@ impl TryFrom<job::Outcome> for Outcome {
             output_bytes: outcome.output_bytes,
             output_dropped_bytes: outcome.output_dropped_bytes,
             output_truncated: outcome.output_truncated,
+            stdout_masked: outcome.stdout_masked,
             remote: (outcome.remote)
                 .map(|job| model::RemoteJob { id: job.id, interruption: job.interruption })
                 .into(),

@@ -16,7 +16,7 @@ use rustix::stdio::{dup2_stderr, dup2_stdout};
 use super::file_writer::FileWriter;
 use super::named_file::NamedFile;
 use super::notice::{self, COPIER, Notices, WAITING_COPIER};
-use crate::mask::Masks;
+use crate::mask::{Masking, Masks};
 
 /// How often a write that has not finished is looked at.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -35,8 +35,7 @@ struct Stream {
     /// `None` after its end.
     from: Option<PipeReader>,
     supervisor: File,
-    /// What has been read and may be the beginning of a masked secret.
-    held_back: Vec<u8>,
+    masking: Masking,
 }
 
 /// Replaces the streams of this process that have a file by pipes to a new copier. Without a file of
@@ -66,7 +65,7 @@ pub(super) fn start(
             streams.push(Stream {
                 from: Some(from),
                 supervisor: original.into(),
-                held_back: Vec::new(),
+                masking: Masking::default(),
             });
             files.push(file);
             *writer = Some(to);
@@ -182,10 +181,12 @@ impl Copier {
         let stream = &mut self.streams[at];
         stream.from = None;
         if let Some(masks) = &self.masks
-            && !stream.held_back.is_empty()
             && !self.skips_files
         {
-            self.files.write(at, &masks.apply_to_last(&stream.held_back));
+            let rest = masks.finish(&mut stream.masking);
+            if !rest.is_empty() {
+                self.files.write(at, &rest);
+            }
         }
     }
 
@@ -204,7 +205,7 @@ impl Copier {
         }
 
         match &self.masks {
-            Some(masks) => self.files.write(at, &masks.apply(&mut stream.held_back, bytes)),
+            Some(masks) => self.files.write(at, &masks.apply(&mut stream.masking, bytes)),
             None => self.files.write(at, bytes),
         }
     }

@@ -16,6 +16,7 @@ use super::prepared_task::PreparedTask;
 use super::termination::Termination;
 use crate::containment::{ResourceGroup, Tree};
 use crate::guests::GuestBook;
+use crate::mask::Masking;
 use crate::spawn::{AttemptStart, Pid};
 
 /// How long after the end of a main process its output files may be incomplete without a stall.
@@ -49,8 +50,8 @@ pub(super) struct RunningAttempt {
     /// The read ends of standard output and standard error; `None` after end of file, or if both
     /// share the first one.
     pub(super) pipes: [Option<OwnedFd>; 2],
-    /// For each, what has been read and may be the beginning of a masked secret.
-    pub(super) held_back: [Vec<u8>; 2],
+    /// For each, how far its secrets are masked.
+    pub(super) masking: [Masking; 2],
     /// How much was passed to the writer, whose own count is missing while the disk hangs.
     pub(super) output_bytes: u64,
     /// For each pipe, whether it waits until the writer has room.
@@ -116,7 +117,7 @@ impl RunningAttempt {
             start,
             container: task.container.as_ref().map(Contained::new),
             pipes: [None, None],
-            held_back: Default::default(),
+            masking: Default::default(),
             output_bytes: 0,
             paused: [false; 2],
             pipes_watched: false,

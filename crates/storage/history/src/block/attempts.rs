@@ -34,6 +34,7 @@ struct Shape {
     because: Option<Arc<Cause>>,
     output: bool,
     truncated: bool,
+    masked: bool,
     started: bool,
     ended: bool,
 }
@@ -169,6 +170,7 @@ impl Previous {
             output_bytes,
             output_dropped_bytes,
             output_truncated: _,
+            stdout_masked: _,
             remote: _,
             results: _,
             usage: _,
@@ -250,6 +252,7 @@ impl Previous {
             output_bytes: from[15].number()?,
             output_dropped_bytes: from[16].number()?,
             output_truncated: shape.truncated,
+            stdout_masked: shape.masked,
             remote: model::Rare::default(),
             results: model::Rare::default(),
             usage: model::Rare::default(),
@@ -312,7 +315,8 @@ fn write_shape(out: &mut Encoder, row: &AttemptFact) {
     let flags = u64::from(outcome.output.is_some())
         | u64::from(outcome.output_truncated) << 1
         | u64::from(outcome.started_us > 0) << 2
-        | u64::from(outcome.ended_us > 0) << 3;
+        | u64::from(outcome.ended_us > 0) << 3
+        | u64::from(outcome.stdout_masked) << 4;
     out.number(flags);
     out.number(row.state.map_or(0, |state| u64::from(codes::state_code(state))));
     codes::write_stop(out, outcome.stopped);
@@ -332,6 +336,7 @@ fn read_shape(bytes: &[u8]) -> Option<Shape> {
         truncated: flags & 2 != 0,
         started: flags & 4 != 0,
         ended: flags & 8 != 0,
+        masked: flags & 16 != 0,
         state,
         stopped: codes::read_stop(&mut bytes)?,
         ending: codes::read_ending(&mut bytes)?,

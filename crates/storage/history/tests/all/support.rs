@@ -50,6 +50,7 @@ pub(crate) fn attempt(
             output_bytes: seed,
             output_dropped_bytes: seed % 2,
             output_truncated: seed.is_multiple_of(11),
+            stdout_masked: seed.is_multiple_of(13),
             ..Outcome::from_ending(ending)
         },
         occupancy: Default::default(),

@@ -326,9 +326,11 @@ impl EventLoop {
             measured.complete(&mut outcome);
         }
         if let Some(masks) = &running.task.masks {
-            for (stream, held) in [Stream::Stdout, Stream::Stderr].iter().zip(&running.held_back) {
-                self.writer.append(attempt, *stream, outcome.ended_us, &masks.apply_to_last(held));
-            }
+            let [mut stdout, mut stderr] = running.masking;
+            let at_us = outcome.ended_us;
+            self.writer.append(attempt, Stream::Stdout, at_us, &masks.finish(&mut stdout));
+            self.writer.append(attempt, Stream::Stderr, at_us, &masks.finish(&mut stderr));
+            outcome.stdout_masked = stdout.has_masked;
         }
         if cut && running.stopped.is_none() {
             self.writer.append(attempt, Stream::Stderr, outcome.ended_us, LEFTOVERS_ENDED);

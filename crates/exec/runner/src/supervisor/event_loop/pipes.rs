@@ -69,7 +69,7 @@ impl EventLoop {
                 Ok(length) if length > 0 => {
                     let bytes = &self.buffer[..length];
                     let bytes = match &running.task.masks {
-                        Some(masks) => masks.apply(&mut running.held_back[pipe_index], bytes),
+                        Some(masks) => masks.apply(&mut running.masking[pipe_index], bytes),
                         None => bytes.into(),
                     };
                     self.writer.append(running.attempt, stream, clock::unix_us(), &bytes);
