@@ -19,6 +19,7 @@ pub mod sigterm;
 pub mod socket;
 mod start_time;
 pub mod stdin;
+pub mod stdout;
 mod target;
 pub mod tcp_table;
 pub mod terminal;

@@ -7,6 +7,7 @@ use std::io::{self, IsTerminal, Read, Write};
 use client::Client;
 use client::failure::Failure;
 use client::retry::Retry;
+use client::stdout::{PrintedAttempts, Stdout};
 use client::terminal::Session;
 use model::job::limits::STDIN_BYTES_MAX;
 use model::{JobSpec, OnLost, TaskState};
@@ -19,7 +20,7 @@ use crate::{scancel, step};
 
 /// How long a job at a terminal may wait before that is mentioned.
 const PATIENCE: std::time::Duration = std::time::Duration::from_secs(1);
-/// The exit code if the caller has not got all output, as in `windlass run`.
+/// The exit code if the caller has not got all output unchanged, as in `windlass run`.
 const INCOMPLETE: u8 = 125;
 
 /// The flags about the wait for its room.
@@ -116,7 +117,39 @@ pub(crate) async fn run(
         report(&name, &failure);
         return Ok(INCOMPLETE);
     }
+    if let Err(failure) = check_masks(client, run, &printed.attempts, &say).await {
+        report(&name, &failure);
+        return Ok(INCOMPLETE);
+    }
     Ok(end.exit_code.try_into().unwrap_or(1))
+}
+
+/// Fails if a secret was masked in stdout and that is a file. A pipe only gets a note.
+async fn check_masks(
+    client: &mut Client,
+    run: u64,
+    printed: &PrintedAttempts,
+    say: &impl Fn(String),
+) -> Result<(), Failure> {
+    let stdout = Stdout::current();
+    if stdout == Stdout::Log || !printed.is_doubtful() {
+        return Ok(());
+    }
+
+    let message =
+        format!("an exported credential was replaced by `***` in the stdout of job {run}");
+    let differences = printed.differences(client, run).await;
+    if stdout == Stdout::Pipe {
+        if differences.is_ok_and(|found| found.is_masked) {
+            say(message);
+        }
+        return Ok(());
+    }
+    if differences?.is_masked {
+        return Err(Failure::new(message)
+            .hint("`srun --output FILE` writes it unchanged; for a log, add `2>&1`"));
+    }
+    Ok(())
 }
 
 /// Returns the run, and the signal that has interrupted the session, if any.
@@ -250,6 +283,7 @@ async fn follow(client: &mut Client, run: u64, printed: &mut Printed) -> Result<
 struct Printed {
     /// By index, attempt and stream.
     offsets: BTreeMap<(u32, u32, u32), u64>,
+    attempts: PrintedAttempts,
     has_gap: bool,
     /// The first error of standard output.
     error: Option<io::Error>,
@@ -263,6 +297,7 @@ impl Printed {
         let new = chunk.data.get(repeated..).unwrap_or_default();
         *offset = (chunk.offset + chunk.data.len() as u64).max(*offset);
         self.has_gap |= chunk.is_gap;
+        self.attempts.add(chunk);
 
         match chunk.stream {
             1 => {

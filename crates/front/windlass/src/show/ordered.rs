@@ -41,23 +41,9 @@ impl Ordered {
         Ok(())
     }
 
-    /// Notes an attempt that may have printed nothing.
-    pub(super) fn note_attempt(&mut self, of: StreamKey) {
-        self.parts.entry(of).or_default();
-    }
-
-    /// The streams of attempts after which their element has had another.
-    fn earlier_attempts(&self) -> Vec<StreamKey> {
-        let pairs = self.parts.keys().zip(self.parts.keys().skip(1));
-        let earlier = pairs.filter(|(one, next)| (one.0, one.1) == (next.0, next.1));
-        earlier.map(|(one, _)| *one).collect()
-    }
-
-    /// Takes those out of the result.
-    pub(super) fn set_earlier_attempts_aside(&mut self) {
-        for key in self.earlier_attempts() {
-            self.aside.extend(self.parts.remove_entry(&key));
-        }
+    /// Takes a stream out of the result.
+    pub(super) fn set_aside(&mut self, stream: StreamKey) {
+        self.aside.extend(self.parts.remove_entry(&stream));
     }
 
     /// Passes the result on, by task, index and attempt.

@@ -129,14 +129,12 @@ impl<O: Write, E: Write> Output<O, E> {
         self.ordered.is_some()
     }
 
-    /// Sends the stdout of all but the last attempt of each element to stderr. `last` has the task, the index and the
-    /// number of last attempts, which may have printed nothing.
-    pub(crate) fn set_earlier_attempts_aside(&mut self, last: &[(u32, u32, u32)]) {
+    /// Sends what is held back of these attempts to stderr. Each has its task, its index and its number.
+    pub(crate) fn set_aside(&mut self, attempts: &[(u32, u32, u32)]) {
         if let Some(ordered) = &mut self.ordered {
-            for &(task, index, attempt) in last {
-                ordered.note_attempt((task, index, attempt, STDOUT));
+            for &(task, index, attempt) in attempts {
+                ordered.set_aside((task, index, attempt, STDOUT));
             }
-            ordered.set_earlier_attempts_aside();
         }
     }
 

@@ -195,13 +195,48 @@ fn the_forker_is_replaced_and_leaves_a_task_none_of_its_descriptors() {
     }
 }
 
+/// The exit code and stderr of a run whose stdout goes to the file `out`.
+fn redirected(node: &Node, flags: &str, script: &str) -> (Option<i32>, String) {
+    let words = Vec::from_iter(
+        ["run"].into_iter().chain(flags.split(' ')).chain(["--", "sh", "-c", script]),
+    );
+    let file = std::fs::File::create(node.home().path().join("out")).unwrap();
+    let ended = node.command(&words).stdout(file).output().unwrap();
+    (ended.status.code(), String::from_utf8(ended.stderr).unwrap())
+}
+
 #[test]
-fn masked_output_that_is_redirected_to_a_file_gets_a_warning() {
+fn masked_stdout_fails_in_a_file_and_gets_a_note_in_a_pipe() {
     let node = Home::new().up();
     write(&node, "key", "very-secret");
-    let words = ["run", "--secret-file", "KEY=key", "--", "sh", "-c", "echo $KEY"];
-    let file = std::fs::File::create(node.home().path().join("out")).unwrap();
-    let said = testkit::text(&node.command(&words).stdout(file).output().unwrap().stderr);
-    assert!(said.contains("may stand for a masked secret"), "{said}");
-    assert_eq!(read(&node, "out"), "***\n");
+    let flags = "--secret-file KEY=key";
+    let (code, said) = redirected(&node, flags, "echo $KEY");
+    assert_eq!((code, read(&node, "out").as_str()), (Some(125), "***\n"));
+    assert!(said.contains("--no-mask"), "{said}");
+
+    let (code, said) = redirected(&node, flags, "echo '***'; echo $KEY >&2");
+    assert_eq!(code, Some(0), "{said}");
+
+    let piped = run(&node, flags, "echo $KEY");
+    assert!(piped.to_string().contains("a secret was replaced"), "{piped}");
+    assert_eq!(done(piped), "***\n");
+}
+
+#[test]
+fn a_repeated_attempt_is_cut_from_a_file_or_reported() {
+    let node = Home::new().up();
+    let flags = "--retries 1 --retry-backoff 1ms";
+    let flaky = "echo row $WINDLASS_ATTEMPT; test $WINDLASS_ATTEMPT = 2";
+    let silent = "test $WINDLASS_ATTEMPT = 2 || { echo row; exit 1; }";
+    for (script, expected) in [(flaky, "row 2\n"), (silent, "")] {
+        let (code, said) = redirected(&node, flags, script);
+        assert_eq!((code, read(&node, "out").as_str()), (Some(0), expected), "{said}");
+
+        let (code, said) = redirected(&node, &format!("{flags} --array 1-2"), script);
+        assert!(code == Some(125) && said.contains("--keep-order"), "{said}");
+    }
+
+    let piped = run(&node, flags, flaky);
+    assert_eq!(piped.to_string().matches("attempts that were repeated").count(), 1, "{piped}");
+    assert_eq!(done(piped), "row 1\nrow 2\n");
 }

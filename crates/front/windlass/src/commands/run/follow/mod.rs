@@ -5,18 +5,18 @@
 //! may have forgotten the key, the run is followed by its number instead.
 
 mod bar;
+mod data;
 mod events;
+mod file_end;
 mod interrupt;
-mod masks;
-mod repeats;
 mod skipped_nodes;
 
 use bar::Bar;
 use client::retry::Retry;
 use client::{Client, Deferral};
+use data::DataCheck;
 use interrupt::Answer;
 use json::Line;
-use masks::MaskWarning;
 use model::TaskState;
 use proto::api::run_event::Kind;
 use proto::api::{CancelRequest, RunEnd, RunEvent, SubmitRequest};
@@ -41,7 +41,7 @@ pub(super) struct Follow {
     client: Client,
     request: SubmitRequest,
     output: Output,
-    mask_warning: MaskWarning,
+    data_check: DataCheck,
     json: bool,
     verbose: bool,
     run: Option<u64>,
@@ -90,7 +90,7 @@ impl Follow {
         let interrupts = signal(SignalKind::interrupt())
             .map_err(|error| Failure::new(format!("cannot watch for Ctrl-C: {error}")))?;
         Ok(Follow {
-            mask_warning: MaskWarning::new(&request),
+            data_check: DataCheck::new(output.keeps_order(), json),
             client,
             request,
             output,
@@ -130,13 +130,15 @@ impl Follow {
         loop {
             let status = match self.stream(&mut backoff).await {
                 Stop::Ended(end) => {
-                    let mut sorted = Ok(());
-                    if self.output.keeps_order() {
-                        let run = self.run.unwrap_or_default();
-                        sorted = repeats::set_aside(&self.client, run, &mut self.output).await;
+                    let run = self.run.unwrap_or_default();
+                    let checked =
+                        self.data_check.finish(&mut self.client, run, &mut self.output).await;
+                    let mut code = self.ended(&end)?;
+                    // The files of the run are fetched all the same.
+                    if let Err(failure) = checked {
+                        out::failure(&failure);
+                        code = exit::WINDLASS_ERROR;
                     }
-                    let code = self.ended(&end)?;
-                    sorted?;
                     if !self.json {
                         skipped_nodes::report(&mut self.client, &end).await;
                     }
@@ -223,7 +225,7 @@ impl Follow {
                     };
                     backoff.reset();
                     backoff.follow_run();
-                    if let Some(stop) = self.event(event) {
+                    if let Some(stop) = self.event(event).await {
                         return stop;
                     }
                 }
@@ -245,14 +247,17 @@ impl Follow {
         }
     }
 
-    fn event(&mut self, event: RunEvent) -> Option<Stop> {
+    async fn event(&mut self, event: RunEvent) -> Option<Stop> {
         match event.kind {
             Some(Kind::Submitted(answer)) => {
                 self.is_repeated |= answer.repeated && !self.may_be_submitted;
                 self.submitted(answer.run, &answer.warnings)
             }
             Some(Kind::Output(chunk)) => {
-                self.mask_warning.check(&chunk);
+                let run = self.run.unwrap_or_default();
+                if !self.data_check.admit(&mut self.client, run, &chunk).await {
+                    return None;
+                }
                 let shown = progress::suspend_bar(|| self.output.show(chunk));
                 shown.err().map(|error| Stop::Failed(self.cannot_show(&error)))
             }
