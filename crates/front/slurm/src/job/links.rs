@@ -8,7 +8,7 @@ use model::{After, Awaited, Rule, RunId, RunSelector, Selector};
 use proto::api::{GetAlertSettingsRequest, ListSlurmJobsRequest, SlurmJob};
 
 use super::flags::JobFlags;
-use crate::command::{Context, call};
+use crate::command::{Context, call, warn};
 use crate::rows;
 
 /// Kinds of mail that are accepted, and never sent.
@@ -132,11 +132,12 @@ fn rules(kind: &str, id: &Selector) -> Result<Vec<After>, String> {
     }
 }
 
-/// The alerts for `--mail-type`; none if the cluster has no server for mail.
+/// The alerts for `--mail-type`; none if the cluster has no server for mail. The node refuses an address that can get none.
 pub(super) async fn alerts(
     client: &mut Client,
     context: &Context,
     flags: &JobFlags,
+    command: &str,
 ) -> Result<Vec<Alert>, Failure> {
     let mut kinds = std::collections::BTreeSet::new();
     for kind in flags.mail_type.iter().flat_map(|list| list.split(',')) {
@@ -160,6 +161,8 @@ pub(super) async fn alerts(
     };
     let Some(server) = call(client, "look for a mail server", get).await?.into_inner().mail_server
     else {
+        let warning = "--mail-type: no mail will be sent, since the cluster has no mail server; an operator sets one with `windlass alert mail-server`";
+        warn(command, warning);
         return Ok(Vec::new());
     };
 

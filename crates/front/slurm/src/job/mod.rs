@@ -99,7 +99,7 @@ pub(crate) async fn new(
             .into_iter()
             .filter_map(|(key, value)| Some((key.to_owned(), value?.clone())))
             .collect(),
-        alerts: links::alerts(client, context, flags).await?,
+        alerts: links::alerts(client, context, flags, work.origin).await?,
         tasks: vec![task(context, flags, shape, &name, work)?],
         ..JobSpec::default()
     };

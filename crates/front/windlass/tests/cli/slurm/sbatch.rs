@@ -148,7 +148,8 @@ fn partitions_are_labels_of_nodes_and_any_is_accepted_while_there_are_none() {
 fn mail_is_sent_only_where_there_is_a_server() {
     let site = Site::new();
     let submit = "sbatch -W -Q --mail-type=BEGIN,END --mail-user=ann@example.org --wrap true";
-    site.out(submit);
+    let shown = site.out(&format!("script -qec '{submit}' /dev/null"));
+    assert!(shown.contains("the cluster has no mail server"), "{shown}");
     let smtp = Smtp::start(&site);
     set_secret(&site, "smtp", "s3cret");
     let flags =
@@ -156,6 +157,7 @@ fn mail_is_sent_only_where_there_is_a_server() {
     done(line(&site, &format!("alert mail-server {} {flags}", smtp.words)));
     site.out(submit);
     assert!(smtp.mails(1)[0]["headers"]["Subject"].as_str().unwrap().contains("run 2 succeeded"));
+    refused(site.sh(&submit.replace(".org", ".net")), "none of the domains");
 }
 
 #[test]
