@@ -53,6 +53,8 @@ pub struct Scan {
     places: HashMap<Hash, (Vec<u8>, u64)>,
     /// The chunks that are in no file.
     held: BTreeMap<Hash, Bytes>,
+    /// The scans of other directories whose files are in the tree too.
+    grafted: Vec<Scan>,
 }
 
 /// The artifacts of an attempt.
@@ -212,7 +214,17 @@ impl Scan {
             top: Arc::new(top),
             places,
             held: BTreeMap::new(),
+            grafted: Vec::new(),
         })
+    }
+
+    /// Adds the files of another scan, so that they are below `to`.
+    pub fn graft(mut self, to: &[u8], other: Scan) -> Result<Scan, Error> {
+        let mut tree = std::mem::take(&mut self.stored.tree);
+        tree.graft(to, &other.stored.tree, b"")?;
+        self.stored = tree.store()?;
+        self.grafted.push(other);
+        Ok(self)
     }
 
     /// The tree that has the times and modes of this one.
@@ -225,6 +237,7 @@ impl Scan {
             top: self.top.clone(),
             places: HashMap::new(),
             held,
+            grafted: Vec::new(),
         })
     }
 
@@ -232,6 +245,9 @@ impl Scan {
     pub fn read(&self, hash: &Hash, bytes: usize) -> Result<Bytes, Error> {
         if let Some(own) = self.stored.own_chunks.get(hash).or(self.held.get(hash)) {
             return Ok(own.clone());
+        }
+        if let Some(other) = self.grafted.iter().find(|other| other.places.contains_key(hash)) {
+            return other.read(hash, bytes);
         }
         let (path, offset) = self.places.get(hash).ok_or(Error::Missing)?;
         let mut chunk = vec![0; bytes];

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::jobs::{done, refused, write};
+use crate::jobs::{done, read, refused, write};
 use crate::node::{CommandOutput, Home, Node, until};
 
 /// Says what it has found, and adds the number of its attempt when it is asked.
@@ -95,6 +95,25 @@ fn each_element_has_its_own_checkpoint_which_a_retry_finds_and_a_rerun_does_not(
     done(node.windlass(&["rerun", "1"]));
     done(node.windlass(&["wait", "2"]));
     assert_eq!(states(&node), ["checkpointed", "failed", "succeeded"]);
+}
+
+#[test]
+fn artifacts_from_before_a_checkpoint_are_restored_and_kept() {
+    let node = Home::new().up();
+    write(&node, "input", "");
+    let script = format!(
+        "mkdir -p out; echo $WINDLASS_ATTEMPT >> out/log; touch out/from-$WINDLASS_ATTEMPT
+        if [ $WINDLASS_ATTEMPT = 2 ]; then ls -A $WINDLASS_CHECKPOINT > out/state; exit; fi
+        {SAVES}; exit 85"
+    );
+    for files in ["--get out", "--upload input"] {
+        done(run(&node, &format!("--checkpoint-every 1s {files}"), &script));
+        let listed = done(node.windlass(&["artifact", "ls", "last"]));
+        assert!(listed.contains("out/from-1") && listed.contains("out/from-2"), "{listed}");
+        done(node.windlass(&["artifact", "get", "last"]));
+        assert_eq!([read(&node, "out/log"), read(&node, "out/state")], ["1\n2\n", "n\n"]);
+        std::fs::remove_dir_all(node.home().path().join("out")).unwrap();
+    }
 }
 
 #[test]

@@ -30,6 +30,9 @@ use uploads::Uploads;
 /// Other users cannot enter the data directory. Only root runs tasks as them.
 const SHARED: &str = "/var/tmp";
 
+/// Where the tree of a checkpoint has the artifacts that were written before it.
+const SAVED_ARTIFACTS: &str = ".windlass-artifacts";
+
 /// The directories of a node's attempts.
 pub(super) struct Directories {
     files: Arc<Files>,
@@ -59,6 +62,10 @@ struct Note {
 }
 
 impl Note {
+    fn all_artifacts(&self) -> Vec<String> {
+        [&self.artifacts[..], &self.optional_artifacts].concat()
+    }
+
     fn keeps_changes(&self) -> bool {
         self.artifacts.iter().chain(&self.optional_artifacts).any(|path| path == TaskFiles::CHANGED)
     }
@@ -188,15 +195,31 @@ impl Directories {
                     .add(attempt, Filled { dir: dir.clone(), owner, uploads, common, own, stamps });
             }
         }
-        hand_over(&dir, owner)?;
 
+        // This follows the stamps, so that what earlier attempts have changed still counts as changed.
         if let Some(checkpoint) = checkpoint {
-            let dir = checkpoint_dir(&dir);
-            DirBuilder::new().mode(0o700).create(&dir).map_err(cannot_make(&dir))?;
-            self.uploads.unpack(&checkpoint, &dir, owner)?;
-            hand_over(&dir, owner)?;
+            self.restore(&checkpoint, &dir, owner)?;
         }
+        hand_over(&dir, owner)?;
         Ok(dir)
+    }
+
+    /// Puts the artifacts of a checkpoint back into `dir`, and the rest into a directory next to it.
+    fn restore(
+        &self,
+        checkpoint: &Tree,
+        dir: &Path,
+        owner: Option<(u32, u32)>,
+    ) -> Result<(), Error> {
+        let saved = SAVED_ARTIFACTS.as_bytes();
+        self.uploads.unpack(&checkpoint.below(saved)?, dir, owner)?;
+
+        let state =
+            checkpoint.filter(|path| path.split(|byte| *byte == b'/').next() != Some(saved))?;
+        let dir = checkpoint_dir(dir);
+        DirBuilder::new().mode(0o700).create(&dir).map_err(cannot_make(&dir))?;
+        self.uploads.unpack(&state, &dir, owner)?;
+        hand_over(&dir, owner)
     }
 
     fn write_note(&self, attempt: Attempt, note: &Note) -> io::Result<()> {
@@ -257,43 +280,63 @@ impl Directories {
     /// [`Error::Missing`], its directory is not as the attempt has left it.
     pub(super) fn collect(&self, attempt: Attempt) -> Result<Collected, Error> {
         let note = self.note(attempt)?;
-        let keeps_changes = note.keeps_changes();
-        let Note { dir, artifacts, optional_artifacts, owner, boot_id: boot, .. } = note;
-        let all = [&artifacts[..], &optional_artifacts].concat();
+        let all = note.all_artifacts();
         if all.is_empty() {
             return Ok(Collected::default());
         }
-        if boot != boot_id() {
+        if note.boot_id != boot_id() {
             return Err(Error::Missing);
         }
-        let mut stamps = Stamps::default();
-        if keeps_changes {
-            stamps = Stamps::from_bytes(
-                &fs::read(self.stamps_path(attempt)).map_err(|_| Error::Missing)?,
-            );
-        }
 
-        let files::Artifacts { scan, missing, excess } = self.scan(&dir, &all, &stamps, owner)?;
+        let stamps = self.stamps(attempt, &note)?;
+        let files::Artifacts { scan, missing, excess } =
+            self.scan(&note.dir, &all, &stamps, note.owner)?;
         Ok(Collected {
             artifacts: Some(self.store(attempt, &scan)?),
-            missing: missing.map(str::to_owned).filter(|path| artifacts.contains(path)),
+            missing: missing.map(str::to_owned).filter(|path| note.artifacts.contains(path)),
             excess,
             left_out: scan.left_out.to_string(),
         })
     }
 
-    /// The same for its checkpoint, which is of no use unless it is whole.
+    /// The same for its checkpoint, which is of no use unless it is whole. It includes the artifacts so far.
     pub(super) fn collect_checkpoint(&self, attempt: Attempt) -> Result<Artifacts, Error> {
-        let Note { dir, owner, boot_id: boot, .. } = self.note(attempt)?;
-        if boot != boot_id() {
+        let note = self.note(attempt)?;
+        if note.boot_id != boot_id() {
             return Err(Error::Missing);
         }
         let all = [".".to_owned()];
-        let scan = self.scan(&checkpoint_dir(&dir), &all, &Stamps::default(), owner)?.scan;
-        match scan.left_out.to_string() {
-            left_out if left_out.is_empty() => self.store(attempt, &scan),
-            left_out => Err(Error::Invalid(left_out)),
+        let state =
+            self.scan(&checkpoint_dir(&note.dir), &all, &Stamps::default(), note.owner)?.scan;
+        let left_out = state.left_out.to_string();
+        if !left_out.is_empty() {
+            return Err(Error::Invalid(left_out));
         }
+        if state.stored.tree.get(SAVED_ARTIFACTS.as_bytes()).is_some() {
+            return Err(Error::Invalid(format!(
+                "`{SAVED_ARTIFACTS}` is reserved; use another name"
+            )));
+        }
+
+        // A dump has the whole directory already.
+        let paths = note.all_artifacts();
+        if paths.is_empty() || note.is_dumped {
+            return self.store(attempt, &state);
+        }
+        let found = self.scan(&note.dir, &paths, &self.stamps(attempt, &note)?, note.owner)?;
+        if let Some(excess) = found.excess {
+            return Err(Error::Invalid(excess));
+        }
+        self.store(attempt, &state.graft(SAVED_ARTIFACTS.as_bytes(), found.scan)?)
+    }
+
+    /// The state of the directory with only its uploads, if the task keeps its changes.
+    fn stamps(&self, attempt: Attempt, note: &Note) -> Result<Stamps, Error> {
+        if !note.keeps_changes() {
+            return Ok(Stamps::default());
+        }
+        let bytes = fs::read(self.stamps_path(attempt)).map_err(|_| Error::Missing)?;
+        Ok(Stamps::from_bytes(&bytes))
     }
 
     /// Finds artifacts. If some cannot be read, they may be private files of another user in a container.
