@@ -135,6 +135,7 @@ fn generator() -> tonic_prost_build::Builder {
         .bytes(".windlass.peer.v1.FilesRequest.values")
         .bytes(".windlass.peer.v1.FilesReply.values")
         .btree_map(".windlass.peer.v1.OwnerBytes.bytes")
+        .btree_map(".windlass.record.v1.RerunTask.checkpoints")
         .btree_map(".windlass.record.v1.TaskResults.artifacts")
         .btree_map(".windlass.record.v1.TaskResults.attributes")
         .btree_map(".windlass.record.v1.TaskResults.results")

@@ -92,7 +92,7 @@ impl State {
             check(all_due, "an element has a retry time but is not delayed");
             let all_wait = task.retry_state.keys().all(waits);
             check(all_wait, "an element that is not waiting has a retry state");
-            let goes_on = task.progress.iter().all(|(ordinal, _)| task.is_under_way(ordinal));
+            let goes_on = task.progress.iter().all(|(ordinal, _)| task.is_unfinished(ordinal));
             check(goes_on, "an element that has ended has a checkpoint");
 
             let has_succeeded = task.live.values().filter(|live| live.succeeded.is_some()).count();

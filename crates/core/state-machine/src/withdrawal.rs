@@ -26,11 +26,15 @@ pub(crate) fn of_run(state: &State, context: &mut Context, id: RunId) {
     let tasks = run.tasks.iter().zip(0..);
     for (task, position) in tasks.filter(|(_, at)| run.spec.tasks[*at as usize].gang.is_none()) {
         // Between two attempts with a checkpoint in between, an element counts as running.
-        let has_begun = |ordinal| {
-            context.level >= level::IN_PLACE && task.progress.get(ordinal).checkpoint.is_some()
+        let has_begun = |ordinal, number: u32| {
+            context.level >= level::IN_PLACE
+                && number > 1
+                && task.progress.get(ordinal).checkpoint.is_some()
         };
-        for (ordinal, live) in
-            task.live.iter().filter(|(at, live)| may_withdraw(live) && !has_begun(**at))
+        for (ordinal, live) in task
+            .live
+            .iter()
+            .filter(|(at, live)| may_withdraw(live) && !has_begun(**at, live.number))
         {
             let attempt = run.attempt(id, position, *ordinal, live.number);
             by_node.entry(live.node).or_default().push(attempt);

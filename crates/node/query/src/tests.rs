@@ -353,7 +353,7 @@ fn a_rerun_includes_carried_over_results() {
         ordinals,
         carried_over: taken,
         failure: Some(failure),
-        results: Default::default(),
+        ..Default::default()
     };
     let rerun = Some(record::Rerun { of: 1, tasks: vec![task] });
     let job = proto::encode_job(&spec(4));
@@ -416,12 +416,8 @@ fn a_restored_rerun_includes_carried_over_results() {
     let ordinals = vec![record::Range { first: 1, last: 1 }];
     let taken = |state: TaskState| record::StateCount { state: state.name().into(), count: 1 };
     let taken = vec![taken(Succeeded), taken(Failed)];
-    let task = record::RerunTask {
-        ordinals,
-        carried_over: taken,
-        failure: None,
-        results: Default::default(),
-    };
+    let task =
+        record::RerunTask { ordinals, carried_over: taken, failure: None, ..Default::default() };
     let rerun = Some(record::Rerun { of: 1, tasks: vec![task] });
     let job = proto::encode_job(&spec(3));
     world.apply(Kind::SubmitJob(record::SubmitJob { job, rerun, ..Default::default() }));

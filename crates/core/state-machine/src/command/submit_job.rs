@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::{Actor, Cause, RunId, TaskState};
+use model::{Actor, Artifacts, Cause, RunId, TaskState, level};
 use proto::job::Because;
 use proto::record::{Rerun, SubmitJob};
 
@@ -12,7 +12,7 @@ use crate::cluster_time::TimeFault;
 use crate::context::Context;
 use crate::graph::{admission, elements};
 use crate::keys::{KeyAnswer, KeyHash, OwnerHash, PayloadHash};
-use crate::run::{Failure, Run, TaskResults};
+use crate::run::{Failure, Progress, Run, TaskResults};
 use crate::state::State;
 use crate::{each_node, new_run, scheduling};
 
@@ -59,6 +59,9 @@ pub(crate) fn apply(
     let mut new = Run::new(spec.clone(), now_ms).ok_or(proto::InvalidField("tasks"))?;
     if let Some(rerun) = &submit.rerun {
         carry_over(&mut new, rerun)?;
+        if context.level >= level::SAFE_DEFAULTS {
+            take_checkpoints(&mut new, rerun)?;
+        }
     }
     admission::note_after(state, &mut new, &submit.after)?;
     elements::note_broken(state, &mut new, &submit.broken_after)?;
@@ -173,4 +176,20 @@ fn carry_over(run: &mut Run, rerun: &Rerun) -> Result<(), Refusal> {
 
     run.recount();
     if run.has_ended() { Err(invalid()) } else { Ok(()) }
+}
+
+/// Lets repeated elements continue from the checkpoints of the earlier run, with their whole timeout.
+fn take_checkpoints(run: &mut Run, rerun: &Rerun) -> Result<(), Refusal> {
+    for (position, from) in rerun.tasks.iter().enumerate() {
+        let has_checkpoints = run.spec.tasks[position].checkpoint.is_some();
+        let task = &mut run.tasks[position];
+        for (ordinal, stored) in &from.checkpoints {
+            if !has_checkpoints || !task.is_unfinished(*ordinal) {
+                return Err(proto::InvalidField("rerun").into());
+            }
+            let checkpoint = Some(Artifacts::try_from(stored.clone())?);
+            task.progress.set(*ordinal, Progress { checkpoint, ..Progress::default() });
+        }
+    }
+    Ok(())
 }

@@ -41,7 +41,7 @@ pub(super) fn end(
     end: End,
     given_verdict: Option<Verdict>,
 ) {
-    let End { outcome, list, mut because } = end;
+    let End { mut outcome, list, mut because } = end;
     let element = attempt.element;
     let raised_memory = more_memory::next_limit(state, context.level, attempt, &outcome);
     let tries_another_node = avoidance::note_end(state, context, element, &outcome);
@@ -80,8 +80,11 @@ pub(super) fn end(
     let final_state = if let Verdict::Final(state) = verdict { Some(state) } else { None };
 
     // Give the element its final state, or queue its retry.
-    let checkpointed_ms = task.progress.get(ordinal).ran_ms;
+    let progress = task.progress.get(ordinal);
     if spec.checkpoint.is_some() {
+        if run.rerun_of.is_some() && context.level >= level::SAFE_DEFAULTS {
+            pass_on_checkpoint(progress, final_state, &mut outcome);
+        }
         update_checkpoint(spec, task, ordinal, &live, verdict, &outcome, context.level);
     }
     match verdict {
@@ -114,7 +117,7 @@ pub(super) fn end(
     // Release the attempt's resources, and record its usage.
     let occupancy = occupancy(state, context, spec, &live, &outcome);
     release(state, context, &job, generation, spec, &live, &outcome);
-    note_run_time(state, context, &job, element, &live, checkpointed_ms, &outcome);
+    note_run_time(state, context, &job, element, &live, progress.ran_ms, &outcome);
 
     // Report the attempt's end, and then its consequences for the node, the task and the run.
     if final_state == Some(TaskState::Canceled) && because.is_none() {
@@ -152,8 +155,20 @@ fn finish_element(
     }
 }
 
-/// Updates the checkpoint from which the element's retry resumes. The checkpoint is dropped if the
-/// element is not retried.
+/// Names the checkpoint of an unsuccessful element of a rerun in its last outcome. It may come from
+/// an earlier run, and the next rerun looks for it only among the attempts of this one.
+fn pass_on_checkpoint(progress: Progress, final_state: Option<TaskState>, outcome: &mut Outcome) {
+    // With this cause, the outcome would claim that the attempt has stored it.
+    if final_state.is_some_and(TaskState::is_unsuccessful)
+        && outcome.stopped != Some(StopCause::Checkpoint)
+        && let Some(checkpoint) = progress.checkpoint
+    {
+        outcome.results.checkpoint = Some(Box::new(checkpoint));
+    }
+}
+
+/// Updates the checkpoint from which the element's retry resumes. If the element is not retried, only
+/// history keeps it.
 fn update_checkpoint(
     spec: &TaskSpec,
     task: &mut TaskRun,

@@ -282,6 +282,13 @@ impl TaskRun {
         self.live.contains_key(&ordinal) || self.retry_state.contains_key(&ordinal)
     }
 
+    /// Whether an element is under way, or waits for its first attempt.
+    pub(crate) fn is_unfinished(&self, ordinal: u32) -> bool {
+        self.is_under_way(ordinal)
+            || self.queued.contains(ordinal)
+            || self.blocked.contains(ordinal)
+    }
+
     pub(crate) fn add_ended(&mut self, state: TaskState, count: u64) {
         if count > 0 {
             *self.ended.entry(state).or_default() += count;

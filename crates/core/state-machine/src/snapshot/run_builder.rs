@@ -222,7 +222,7 @@ fn is_consistent(task: &TaskRun, spec: &TaskSpec) -> bool {
         && !task.live.keys().any(|ordinal| waiting.contains(*ordinal))
         && task.queued_later.iter().all(|later| later.first <= later.last && exists(later.last))
         && task.retry_state.keys().all(waits)
-        && task.progress.iter().all(|(ordinal, _)| task.is_under_way(ordinal))
+        && task.progress.iter().all(|(ordinal, _)| task.is_unfinished(ordinal))
         && task.delayed.iter().all(|ordinal| task.retry_state.contains_key(&ordinal))
 }
 

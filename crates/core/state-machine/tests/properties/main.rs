@@ -249,12 +249,8 @@ fn failures_carried_over_by_a_rerun_do_not_terminate_its_elements() {
     let Kind::SubmitJob(mut again) = submit(4, 1, 0, 24 + 3) else { unreachable!() };
     let ordinals = vec![record::Range { first: 0, last: 1 }];
     let carried_over = vec![record::StateCount { state: "failed".into(), count: 2 }];
-    let tasks = vec![record::RerunTask {
-        ordinals,
-        carried_over,
-        failure: None,
-        results: Default::default(),
-    }];
+    let tasks =
+        vec![record::RerunTask { ordinals, carried_over, failure: None, ..Default::default() }];
     again.rerun = Some(record::Rerun { of: 1, tasks });
     world.apply(Kind::SubmitJob(again), (1, 1));
     for left in [1, 0] {
@@ -275,12 +271,8 @@ fn failures_carried_over_by_a_rerun_do_not_count_against_its_limit() {
     let Kind::SubmitJob(mut again) = submit(4, 1, 0, 24) else { unreachable!() };
     let ordinals = vec![record::Range { first: 0, last: 1 }];
     let carried_over = vec![record::StateCount { state: "failed".into(), count: 2 }];
-    let tasks = vec![record::RerunTask {
-        ordinals,
-        carried_over,
-        failure: None,
-        results: Default::default(),
-    }];
+    let tasks =
+        vec![record::RerunTask { ordinals, carried_over, failure: None, ..Default::default() }];
     again.rerun = Some(record::Rerun { of: 1, tasks });
     world.apply(Kind::SubmitJob(again), (1, 1));
     let kind = place(&world.state, 0, 0, 1, false, false).unwrap();

@@ -356,8 +356,7 @@ pub(crate) fn rerun(elements: u8, first: u8, last: u8) -> Kind {
     let ordinals = vec![record::Range { first: first.into(), last: last.into() }];
     let count = u64::from(elements) - repeated;
     let carried_over = vec![record::StateCount { state: "succeeded".into(), count }];
-    let task =
-        record::RerunTask { ordinals, carried_over, failure: None, results: Default::default() };
+    let task = record::RerunTask { ordinals, carried_over, ..Default::default() };
     again.rerun = Some(record::Rerun { of: 1, tasks: vec![task] });
     Kind::SubmitJob(again)
 }

@@ -125,6 +125,25 @@ fn the_timeout_runs_on_across_checkpoints() {
 }
 
 #[test]
+fn a_rerun_of_what_has_failed_continues_from_its_last_checkpoint() {
+    let node = Home::new().up();
+    let script =
+        format!("test -e $WINDLASS_CHECKPOINT/n && {{ test -e fixed; exit; }}; {SAVES}; exit 85");
+    run(&node, "--checkpoint-every 1s", &script);
+    assert_eq!(states(&node), ["checkpointed", "failed"]);
+
+    // The second of these inherits a checkpoint that the first has not written itself.
+    node.windlass(&["rerun", "--failed", "--wait", "1"]);
+    assert_eq!(states(&node), ["failed"]);
+    write(&node, "fixed", "");
+    done(node.windlass(&["rerun", "--failed", "--wait", "2"]));
+    assert_eq!(states(&node), ["succeeded"]);
+
+    done(node.windlass(&["rerun", "--wait", "1"]));
+    assert_eq!(states(&node), ["checkpointed", "succeeded"]);
+}
+
+#[test]
 fn exit_code_85_is_a_failure_unless_it_was_asked_for() {
     let node = Home::new().up();
     let ran = run(&node, "", "exit 85");

@@ -4,20 +4,46 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use files::{Hash, Store, StoredTree};
 use history::{AttemptFact, History, Lookup};
-use model::RunId;
+use model::{Artifacts, RunId, TaskPosition, TaskState};
 use state_machine::State;
 
-/// The chunks of the artifacts of all runs; `None` if some of history cannot be read.
+/// The last checkpoint of each element that has not succeeded, from which a rerun may continue.
+#[derive(Default)]
+struct LastCheckpoints(BTreeMap<(RunId, TaskPosition, u32), Artifacts>);
+
+impl LastCheckpoints {
+    /// The attempts of an element must come in their order.
+    fn note(&mut self, attempt: &AttemptFact) {
+        let element = (attempt.run, attempt.task, attempt.ordinal);
+        if attempt.state == Some(TaskState::Succeeded) {
+            self.0.remove(&element);
+        } else if let Some(stored) = attempt.outcome.results.checkpoint.as_deref() {
+            self.0.insert(element, *stored);
+        }
+    }
+}
+
+/// The chunks of the artifacts and last checkpoints of all runs; `None` if some of history cannot be read.
 pub(super) fn of_all_runs(history: &History, store: &Store) -> Option<HashSet<Hash>> {
     let mut seen = HashSet::new();
     let mut referenced = HashSet::new();
-    for attempt in history.attempts_from(RunId(0)) {
-        for tree in trees_of(&attempt?) {
+    let mut add = |artifacts: Artifacts| {
+        for tree in trees_of(artifacts) {
             if store.has(&tree) && seen.insert(tree) {
                 referenced.extend(chunks(store, tree));
             }
         }
+    };
+
+    let mut checkpoints = LastCheckpoints::default();
+    for attempt in history.attempts_from(RunId(0)) {
+        let attempt = attempt?;
+        checkpoints.note(&attempt);
+        if let Some(artifacts) = attempt.outcome.results.artifacts {
+            add(artifacts);
+        }
     }
+    checkpoints.0.into_values().for_each(add);
     Some(referenced)
 }
 
@@ -33,13 +59,17 @@ pub(super) fn touch_kept(state: &State, history: &History, store: &Store) {
     }
 }
 
-/// The trees of the artifacts of the last attempt of each element.
+/// The trees of the artifacts of the last attempt of each element, and of its last checkpoint unless it has succeeded.
 pub(super) fn last_artifacts(history: &History, run: RunId) -> impl Iterator<Item = Hash> {
-    let attempts = history.all_attempts(run);
-    let last: BTreeMap<_, _> = attempts
-        .filter_map(|one| Some(((one.task, one.ordinal), one.outcome.results.artifacts?)))
-        .collect();
-    last.into_values().flat_map(|of| of.attributes.into_iter().chain([of.tree]))
+    let mut last = BTreeMap::new();
+    let mut checkpoints = LastCheckpoints::default();
+    for attempt in history.all_attempts(run) {
+        checkpoints.note(&attempt);
+        if let Some(artifacts) = attempt.outcome.results.artifacts {
+            last.insert((attempt.task, attempt.ordinal), artifacts);
+        }
+    }
+    last.into_values().chain(checkpoints.0.into_values()).flat_map(trees_of)
 }
 
 fn uploads(history: &History, run: RunId) -> Vec<Hash> {
@@ -49,9 +79,8 @@ fn uploads(history: &History, run: RunId) -> Vec<Hash> {
     uploads.flat_map(|upload| [upload.tree, upload.attributes]).flatten().collect()
 }
 
-fn trees_of(attempt: &AttemptFact) -> impl Iterator<Item = Hash> + use<> {
-    let artifacts = attempt.outcome.results.artifacts;
-    artifacts.into_iter().flat_map(|of| of.attributes.into_iter().chain([of.tree]))
+fn trees_of(artifacts: Artifacts) -> impl Iterator<Item = Hash> {
+    artifacts.attributes.into_iter().chain([artifacts.tree])
 }
 
 /// The chunks of a tree, as far as this node can tell.

@@ -132,11 +132,16 @@ fn visit_lists_of_ended_runs(history: &History, mut visit: impl FnMut(Items)) {
     }
 }
 
-/// The artifacts of the last attempt of each element. The state has only those that a task needs.
+/// The artifacts of the last attempt of each element, and its last checkpoint. The state has only those that a task needs.
 fn artifacts_of_unfinished_runs(state: &State, history: &History) -> BTreeSet<Hash> {
     let mut trees = BTreeSet::new();
     for (id, run) in state.runs().iter() {
-        if run.spec.tasks.iter().all(|task| task.files.artifacts.is_empty()) {
+        if run
+            .spec
+            .tasks
+            .iter()
+            .all(|task| task.files.artifacts.is_empty() && task.checkpoint.is_none())
+        {
             continue;
         }
         trees.extend(references::last_artifacts(history, id));

@@ -2,6 +2,7 @@
 
 mod approvals;
 mod changed;
+mod checkpoints;
 mod images;
 mod overtaken;
 mod params;
@@ -51,6 +52,8 @@ pub fn plan(
         return Ok(None);
     }
 
+    // Another job may not fit the checkpoints, and a rerun of everything is the way to start anew.
+    let resumes = other.is_none() && !states.is_empty();
     let mut spec = match other {
         Some(mut other) => {
             repeated = changed::align(&resolved.spec, &mut other, repeated)?;
@@ -97,9 +100,15 @@ pub fn plan(
 
     let mut tasks = Vec::new();
     let mut kept_successes = Vec::new();
-    for ((ends, repeated), task) in ends.into_iter().zip(&repeated).zip(0..) {
-        let is_whole = repeated.len() == u64::from(spec.tasks[task as usize].indices().count());
-        let carried = if is_whole { FinalStates::default() } else { ends.without(repeated) };
+    for ((ends, of_task), task) in ends.into_iter().zip(&repeated).zip(0..) {
+        let mut resumed = RangeSet::new();
+        if resumes {
+            let unsuccessful = ends.choose(of_task, TaskState::UNSUCCESSFUL);
+            resumed =
+                checkpoints::resumable(&spec, topology.as_ref(), &repeated, task, &unsuccessful);
+        }
+        let is_whole = of_task.len() == u64::from(spec.tasks[task as usize].indices().count());
+        let carried = if is_whole { FinalStates::default() } else { ends.without(of_task) };
         let successes = carried.iter().find(|(state, _)| *state == TaskState::Succeeded);
         kept_successes.push(successes.map(|(_, ordinals)| ordinals.clone()).unwrap_or_default());
         let results = match &topology {
@@ -108,10 +117,11 @@ pub fn plan(
         };
         let failure = carried.first_failure().map(|ordinal| past.failure(resolved, task, ordinal));
         tasks.push(record::RerunTask {
-            ordinals: proto::ranges(repeated),
+            ordinals: proto::ranges(of_task),
             carried_over: carried.counts(),
             failure: failure.transpose()?,
             results: results?,
+            checkpoints: past.last_checkpoints(resolved, task, resumed)?,
         });
     }
 

@@ -176,6 +176,36 @@ impl Past<'_> {
         })
     }
 
+    /// The last checkpoint of each of these elements that has one, in the run in which it has ended.
+    pub(super) fn last_checkpoints(
+        &self,
+        resolved: &Resolved,
+        task: TaskPosition,
+        mut remaining: RangeSet,
+    ) -> Result<BTreeMap<u32, proto::job::Artifacts>, Refused> {
+        let mut checkpoints = BTreeMap::new();
+        let Chain { mut run, mut older } = chain_of(resolved);
+        for _ in 0..RERUN_CHAIN_MAX {
+            if remaining.is_empty() {
+                break;
+            }
+            for entry in self.history.elements(run, task, &remaining, StateSet::ANY) {
+                if let ElementRecord::Attempt(attempt) = entry
+                    && let Some(stored) = attempt.outcome.results.checkpoint.as_deref()
+                {
+                    checkpoints.insert(attempt.ordinal, proto::job::Artifacts::from(*stored));
+                }
+            }
+            self.visit_run(run, task, &mut remaining, false, &mut |_, _, _| {})?;
+
+            let Some(next) = older else { break };
+            let Some(head) = crate::ended_run(self.history, next)? else { break };
+            older = crate::rerun_of(&head);
+            run = next;
+        }
+        Ok(checkpoints)
+    }
+
     /// Calls `visit` with the final state of all elements in `remaining`, and with the record from
     /// history if there is one; for successes only on request. Searches the run itself first, then the runs whose results it
     /// carried over.

@@ -2,7 +2,7 @@
 
 use model::text::size;
 use proto::api::AttemptStatus;
-use proto::job::Artifacts;
+use proto::job::{Artifacts, StopCause};
 
 use super::attempt::because;
 use crate::show::time;
@@ -40,7 +40,11 @@ pub(super) fn facts(attempts: &[AttemptStatus]) -> Vec<(&'static str, String)> {
     facts
 }
 
-/// The checkpoint that an attempt has ended with.
+/// The checkpoint that an attempt has ended with, unless it only passes on an earlier one.
 pub(super) fn stored(attempt: &AttemptStatus) -> Option<&Artifacts> {
-    attempt.outcome.as_ref()?.results.as_ref()?.checkpoint.as_deref()
+    let outcome = attempt.outcome.as_ref()?;
+    if outcome.stopped() != StopCause::Checkpoint {
+        return None;
+    }
+    outcome.results.as_ref()?.checkpoint.as_deref()
 }

@@ -58,7 +58,7 @@ impl Uploads {
             ..Upload::default()
         }]) {
             Err(Error::Missing) => {
-                Err(Error::Invalid("its checkpoint is no longer stored".to_owned()))
+                Err(Error::Invalid("its checkpoint is no longer stored; `windlass rerun` without `--failed` starts from the beginning".to_owned()))
             }
             fetched => fetched,
         }
