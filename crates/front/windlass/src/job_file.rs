@@ -90,6 +90,13 @@ impl JobFile {
         paths: &[PathBuf],
         options: &jobfile::Options,
     ) -> Result<Vec<JobFile>, Failure> {
+        for dir in left_out_directories(paths, 1) {
+            out::note(format!(
+                "the files in `{}` are left out, unless you name it too",
+                dir.display()
+            ));
+        }
+
         let mut files = Vec::new();
         let mut failures = Vec::new();
         let paths = paths.iter().map(|path| files_at(path)).collect::<Result<Vec<_>, _>>()?;
@@ -118,27 +125,52 @@ impl JobFile {
     }
 }
 
-/// The file itself, or the job files of a directory by name. Hidden files are left out, as a shell does.
+/// The entries of a directory by name. Hidden ones are left out, as a shell does.
+fn entries(dir: &Path) -> io::Result<BTreeSet<PathBuf>> {
+    let mut all = std::fs::read_dir(dir)?.collect::<io::Result<Vec<_>>>()?;
+    all.retain(|entry| !entry.file_name().as_encoded_bytes().starts_with(b"."));
+    Ok(all.iter().map(std::fs::DirEntry::path).collect())
+}
+
+fn has_job_ending(path: &Path) -> bool {
+    let ending = path.extension().unwrap_or_default();
+    !path.is_dir() && ["yaml", "yml", "json"].iter().any(|own| ending.eq_ignore_ascii_case(own))
+}
+
+/// Tells a job, even a faulty one, from the data and the settings that lie beside it.
+fn may_define_job(path: &Path) -> bool {
+    has_job_ending(path)
+        && path.is_file()
+        && read_text(path, JOB_BYTES_MAX)
+            .is_ok_and(|(_, text)| text.contains("name") && text.contains("tasks"))
+}
+
+/// The directories that have job files but are not among `paths`, down to `depth_max` levels below these.
+pub(crate) fn left_out_directories(paths: &[PathBuf], depth_max: usize) -> Vec<PathBuf> {
+    let real = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
+    let mut seen = BTreeSet::from_iter(paths.iter().map(|path| real(path)));
+    let mut left_out = Vec::new();
+    let mut level = paths.to_vec();
+    for _ in 0..depth_max {
+        let below = level.iter().flat_map(|dir| entries(dir).unwrap_or_default());
+        level = below.filter(|path| path.is_dir() && seen.insert(real(path))).collect();
+        for dir in &level {
+            if entries(dir).unwrap_or_default().iter().any(|file| may_define_job(file)) {
+                left_out.push(dir.clone());
+            }
+        }
+    }
+    left_out
+}
+
+/// The file itself, or the job files of a directory by name.
 fn files_at(path: &Path) -> Result<Vec<PathBuf>, Failure> {
     if !path.is_dir() {
         return Ok(vec![path.to_owned()]);
     }
-    let entries = |dir: &Path| {
-        let mut all = std::fs::read_dir(dir)?.collect::<io::Result<Vec<_>>>()?;
-        all.retain(|entry| !entry.file_name().as_encoded_bytes().starts_with(b"."));
-        io::Result::Ok(BTreeSet::from_iter(all.iter().map(std::fs::DirEntry::path)))
-    };
-    let is_job_file = |path: &PathBuf| {
-        let ending = path.extension().unwrap_or_default();
-        !path.is_dir() && ["yaml", "yml", "json"].iter().any(|own| ending.eq_ignore_ascii_case(own))
-    };
-    let all = entries(path);
-    let all =
-        all.map_err(|error| Failure::usage(format!("cannot read `{}`: {error}", path.display())))?;
-    for dir in all.iter().filter(|dir| entries(dir).is_ok_and(|all| all.iter().any(is_job_file))) {
-        out::note(format!("the files in `{}` are left out, unless you name it too", dir.display()));
-    }
-    match Vec::from_iter(all.into_iter().filter(is_job_file)) {
+    let all = entries(path)
+        .map_err(|error| Failure::usage(format!("cannot read `{}`: {error}", path.display())))?;
+    match Vec::from_iter(all.into_iter().filter(|file| has_job_ending(file))) {
         files if files.is_empty() => {
             Err(Failure::usage(format!("`{}` has no job files", path.display()))
                 .hint("their names end with `.yaml`, `.yml` or `.json`"))

@@ -17,6 +17,9 @@ use crate::show::{out, time};
 use crate::transfer;
 use crate::user;
 
+/// How far below its directories `--prune` looks for job files that are left out.
+const SUBDIRECTORY_DEPTH_MAX: usize = 16;
+
 /// Where jobs come from.
 #[derive(clap::Args, Clone, Debug, Default)]
 pub(crate) struct Source {
@@ -29,16 +32,26 @@ pub(crate) struct Source {
 }
 
 impl Source {
-    /// With one file for the whole source, a slip would remove all other jobs.
+    /// Refuses to prune with only a part of the source, which would remove all other jobs.
     pub(crate) fn check(&self, paths: &[PathBuf]) -> Result<(), Failure> {
-        match paths.iter().find(|path| self.prune && !path.is_dir()) {
-            Some(path) => Err(Failure::usage(format!(
+        if !self.prune {
+            return Ok(());
+        }
+        if let Some(path) = paths.iter().find(|path| !path.is_dir()) {
+            return Err(Failure::usage(format!(
                 "`--prune` takes directories, and `{}` is not a directory",
                 path.display()
             ))
-            .hint("name the directory with all files of the source")),
-            None => Ok(()),
+            .hint("name the directory with all files of the source"));
         }
+        if let Some(dir) = job_file::left_out_directories(paths, SUBDIRECTORY_DEPTH_MAX).first() {
+            return Err(Failure::usage(format!(
+                "`--prune` would remove the jobs in `{}`, because its files are left out",
+                dir.display()
+            ))
+            .hint("name that directory too, or move it away if it is no part of the source"));
+        }
+        Ok(())
     }
 }
 

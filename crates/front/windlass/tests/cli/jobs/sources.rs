@@ -46,6 +46,28 @@ fn only_the_jobs_of_that_source_and_owner_are_removed() {
 }
 
 #[test]
+fn a_job_whose_file_has_moved_to_a_subdirectory_is_not_pruned() {
+    let node = Home::new().up();
+    std::fs::create_dir_all(node.home().path().join("jobs/sales/eu")).unwrap();
+    write(&node, "jobs/a.yaml", &job("a"));
+    write(&node, "jobs/b.yaml", &job("b"));
+    write(&node, "jobs/sales/rates.json", "[1.1]");
+    done(line(&node, "apply jobs --source git --prune"));
+
+    let mut from = "jobs".to_owned();
+    for to in ["jobs/sales/eu", "jobs/sales"] {
+        let [old, new] = [&from[..], to].map(|dir| node.home().path().join(dir).join("b.yaml"));
+        std::fs::rename(old, new).unwrap();
+        refused(line(&node, "apply jobs --source git --prune"), &format!("the jobs in `{to}`"));
+        to.clone_into(&mut from);
+    }
+    std::fs::remove_file(node.home().path().join("jobs/sales/rates.json")).unwrap();
+    let both = line(&node, "apply jobs ./jobs/sales/ --source git --prune");
+    assert!(both.0.status.success() && !both.to_string().contains("left out"), "{both}");
+    assert_eq!(names(&node), "a b");
+}
+
+#[test]
 fn a_rename_does_not_drop_a_failed_tick_that_another_job_waits_for() {
     let node = Home::new().up();
     std::fs::create_dir(node.home().path().join("jobs")).unwrap();
