@@ -66,17 +66,19 @@ pub struct Value {
     pub text: String,
     /// Whether it is known to be a string. Any other value is a number if it looks like one.
     pub is_string: bool,
+    /// Describes the field that it stands for, if a result lacks that. Its text is empty then.
+    pub missing_field: Option<String>,
 }
 
 impl Value {
     /// One that is a string, whatever it looks like.
     pub fn string(text: String) -> Value {
-        Value { text, is_string: true }
+        Value { text, is_string: true, missing_field: None }
     }
 
     /// One that is a number if it looks like one.
     pub fn word(text: String) -> Value {
-        Value { text, is_string: false }
+        Value { text, is_string: false, missing_field: None }
     }
 }
 
@@ -91,7 +93,16 @@ pub fn select(result: &str, path: &str) -> Option<Value> {
             Err(_) => elements(value.get())?.get(key.parse::<usize>().ok()?)?,
         };
     }
-    Some(Value { text: unquoted(value), is_string: value.get().starts_with('"') })
+    let is_string = value.get().starts_with('"');
+    Some(Value { text: unquoted(value), is_string, missing_field: None })
+}
+
+/// The names of the fields next to the first one of a path that a result lacks; `None` if it is not JSON.
+pub fn neighbours(result: &str, path: &str) -> Option<Vec<String>> {
+    serde_json::from_str::<&RawValue>(result).ok()?;
+    let parents = path.match_indices('.').map_while(|(end, _)| select(result, &path[..end]));
+    let found = parents.last().and_then(|parent| strict_fields(&parent.text)).unwrap_or_default();
+    Some(found.into_iter().map(|(name, _)| name).collect())
 }
 
 /// The fields of a JSON object in their order, with values as [`select`] gives them; `None` for any other text.

@@ -31,7 +31,7 @@ impl Run {
         let texts = spec.command.iter_mut().chain(values).chain([&mut spec.cwd]);
         for text in texts.filter(|text| text.contains(reference::OPENING)) {
             *text = reference::fill(text, |reference| {
-                let value = self.value(task, ordinal, reference)?.text;
+                let value = self.value(task, ordinal, reference, false)?.text;
                 room = room
                     .checked_sub(value.len())
                     .ok_or_else(|| never("its references have more than 1 MiB together"))?;
@@ -51,7 +51,7 @@ impl Run {
     }
 
     /// Whether the condition of a task holds for one element; `None` while it refers to something
-    /// that has not ended. What is missing counts as an empty text.
+    /// that has not ended. What is missing counts as an empty text, except for [`condition::missing_field`].
     pub(crate) fn condition(
         &self,
         task: TaskPosition,
@@ -64,8 +64,8 @@ impl Run {
         }
         let mut is_pending = false;
         let truth = condition::evaluate(text, edition, |reference| {
-            let value =
-                self.value(task, ordinal, reference.strip_prefix("tasks.").unwrap_or(reference));
+            let reference = reference.strip_prefix("tasks.").unwrap_or(reference);
+            let value = self.value(task, ordinal, reference, edition == Edition::Current);
             is_pending |= value == Err(NoValue::Pending);
             Ok(value.unwrap_or_default())
         });
@@ -103,7 +103,14 @@ impl Run {
             && parents.any(|edge| edge.task == parent && edge.is_element_wise)
     }
 
-    fn value(&self, task: TaskPosition, ordinal: u32, reference: &str) -> Result<Value, NoValue> {
+    /// With `describes_missing`, a field that the result of a succeeded task lacks has a value that says so.
+    fn value(
+        &self,
+        task: TaskPosition,
+        ordinal: u32,
+        reference: &str,
+        describes_missing: bool,
+    ) -> Result<Value, NoValue> {
         let never =
             |why: &str| NoValue::Never(format!("`${{tasks.{reference}}}` has no value: {why}"));
         let found = self.graph.as_ref().and_then(|graph| graph.topology.resolve(reference));
@@ -135,9 +142,15 @@ impl Run {
             result(0).map(str::to_owned)
         };
 
-        let whole =
-            whole.ok_or_else(|| never(&format!("`{}` has written no result", spec.name)))?;
-        results::select(&whole, path)
-            .ok_or_else(|| never("the result is not JSON with such a part"))
+        if let Some(value) = whole.as_deref().and_then(|whole| results::select(whole, path)) {
+            return Ok(value);
+        }
+        if describes_missing && state == TaskState::Succeeded && !path.is_empty() {
+            return Ok(condition::missing_field(&spec.name, whole.as_deref(), path));
+        }
+        Err(match whole {
+            None => never(&format!("`{}` has written no result", spec.name)),
+            Some(_) => never("the result is not JSON with such a part"),
+        })
     }
 }

@@ -13,12 +13,15 @@
 use std::cmp::Ordering;
 use std::ops::Range;
 
+use crate::results;
 pub use crate::results::Value;
 
 /// How deeply parentheses and negations may be nested.
 const DEPTH_MAX: usize = 32;
 /// How many characters of a value a message shows.
 const SHOWN_CHARS_MAX: usize = 100;
+/// How many fields of a result a message lists.
+const SHOWN_FIELDS_MAX: usize = 8;
 const EMPTY: &str = "the value is empty or missing";
 /// Longer operators come before their prefixes.
 const OPERATORS: [&str; 11] = ["==", "!=", "<=", ">=", "&&", "||", "<", ">", "!", "(", ")"];
@@ -39,7 +42,7 @@ pub(super) enum Token<'a> {
 pub struct Truth {
     /// Whether it holds, if a number and a text are ordered as two texts.
     pub holds: bool,
-    /// Describes an order that may be meant otherwise, and on which the result depends.
+    /// Describes a missing field, or an order that may be meant otherwise, on which the result depends.
     pub doubt: Option<String>,
     /// Describes an order that is false because a value is empty.
     pub lack: Option<String>,
@@ -60,6 +63,11 @@ impl Truth {
     /// One without doubt.
     pub fn plain(holds: bool) -> Truth {
         Truth { holds, doubt: None, lack: None }
+    }
+
+    /// One that depends on a field which does not exist.
+    fn without_field(missing: &str) -> Truth {
+        Truth { holds: false, doubt: Some(missing.to_owned()), lack: None }
     }
 
     /// Joins two sides, of which either decides alone if it certainly is `decisive`: true for `||`,
@@ -100,6 +108,26 @@ pub fn evaluate(
     }
 }
 
+/// The value of a path such as `.rows` that the result of a succeeded task lacks. It is empty in a comparison with
+/// `""`, and leaves every other test in doubt.
+pub fn missing_field(task: &str, result: Option<&str>, path: &str) -> Value {
+    let found = match result.map(|result| results::neighbours(result, path)) {
+        None => "it has written no result".to_owned(),
+        Some(None) => "its result is not JSON".to_owned(),
+        Some(Some(names)) if names.is_empty() => "there are no fields".to_owned(),
+        Some(Some(names)) => {
+            let some = Vec::from_iter(names.iter().take(SHOWN_FIELDS_MAX).map(|name| shown(name)));
+            let more = if names.len() > some.len() { " and others" } else { "" };
+            format!("the fields are {}{more}", some.join(", "))
+        }
+    };
+    let field = shown(path.trim_start_matches('.'));
+    let why = format!(
+        "the result of `{task}` has no field {field}: {found}; if it may be missing, compare it with `\"\"` first"
+    );
+    Value { missing_field: Some(why), ..Value::default() }
+}
+
 /// The references of a condition; none if it is faulty.
 pub fn references(text: &str) -> impl Iterator<Item = &str> {
     tokenize(text).unwrap_or_default().into_iter().filter_map(|(_, token)| match token {
@@ -114,7 +142,7 @@ pub fn fill(text: &str, value: impl Fn(&str) -> Option<Value>) -> String {
     let mut filled = text.to_owned();
     for (span, token) in tokenize(text).unwrap_or_default().into_iter().rev() {
         let Token::Reference(reference) = token else { continue };
-        let Some(Value { text, is_string }) = value(reference) else { continue };
+        let Some(Value { text, is_string, .. }) = value(reference) else { continue };
         if is_string {
             let escaped = text.replace('\\', r"\\").replace('"', "\\\"").replace('$', r"\$");
             filled.replace_range(span, &format!("\"{escaped}\""));
@@ -244,11 +272,22 @@ impl<'a> Parser<'a> {
         ];
         let found = comparisons.into_iter().find(|(operator, _)| self.take(operator));
         let Some((operator, holds)) = found else {
+            if let Some(missing) = &left.missing_field {
+                return Ok(Truth::without_field(missing));
+            }
             let holds = !["", "false", "null", "0"].contains(&left.text.trim());
             return Ok(Truth::plain(holds));
         };
 
         let right = self.value()?;
+        let is_empty_string = |value: &Value| value.is_string && value.text.is_empty();
+        if let Some(missing) = left.missing_field.as_ref().or(right.missing_field.as_ref())
+            && !is_empty_string(left)
+            && !is_empty_string(right)
+        {
+            return Ok(Truth::without_field(missing));
+        }
+
         let is_order = !matches!(operator, "==" | "!=");
         // `${tasks.count.result} > ${params.least}` is about numbers, even if the parameter has no type.
         let is_about_strings = if is_order {
@@ -371,6 +410,35 @@ mod tests {
             ("${a} != 0", true),
         ] {
             assert_eq!(with("n/a", text), Ok(holds), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_missing_field_can_only_be_compared_with_an_empty_string() {
+        let truth = |text: &str| {
+            let missing = |_: &str| Ok(missing_field("check", Some("{}"), ".rows"));
+            let truth = evaluate(text, Edition::Current, missing).unwrap();
+            truth.doubt.is_none().then_some(truth.holds)
+        };
+        for text in ["${a} > 0", "bad != ${a}", "${a}", "!${a}", "${a} == ${b}"] {
+            assert_eq!(truth(text), None, "{text}");
+        }
+        assert_eq!(truth("${a} == ''"), Some(true));
+        assert_eq!(truth("'' != ${a} && ${a} > 0"), Some(false));
+    }
+
+    #[test]
+    fn a_missing_field_is_named_with_those_that_exist() {
+        let nested = Some(r#"{"b": {"c": 1}, "a": 2}"#);
+        for (result, path, expected) in [
+            (nested, ".x.c", r#"has no field "x.c": the fields are "b", "a";"#),
+            (nested, ".b.x", r#"has no field "b.x": the fields are "c";"#),
+            (nested, ".a.x", "there are no fields"),
+            (Some("plain"), ".x", "its result is not JSON"),
+            (None, ".x", "it has written no result"),
+        ] {
+            let why = missing_field("check", result, path).missing_field.unwrap();
+            assert!(why.contains(expected), "{why}");
         }
     }
 

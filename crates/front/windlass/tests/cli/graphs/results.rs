@@ -46,6 +46,18 @@ tasks:
 }
 
 #[test]
+fn a_mistyped_field_does_not_pass_a_condition() {
+    let job = r#"tasks:
+- {name: count, script: "echo '{\"bad_rows\": 7}' > $WINDLASS_RESULT"}
+- {name: typo, needs: [count], if: '${tasks.count.result.badrows} != 7', script: exit 0}
+- {name: absent, needs: [count], if: '${tasks.count.result.note} == ""', script: exit 0}
+- {name: after, needs: [typo], rule: all_done, if: '${tasks.typo.result.rows} > 0', script: exit 0}"#;
+    let node = check(job, 125, "count=succeeded typo=dead absent=succeeded after=skipped");
+    let why = done(node.windlass(&["why", "g/typo"]));
+    assert!(why.contains("badrows") && why.contains("bad_rows"), "{why}");
+}
+
+#[test]
 fn a_text_is_neither_more_nor_less_than_a_number() {
     let job = "tasks:
 - {name: count, script: echo n/a > $WINDLASS_RESULT}
