@@ -11,6 +11,8 @@ pub struct Options {
     pub secrets: Vec<model::Secret>,
     /// The namespace of the job, whatever the file says.
     pub namespace: Option<String>,
+    /// The namespace of a job whose file names none.
+    pub namespace_if_unset: Option<String>,
     /// Variables for every task, which replace those of the file.
     pub variables: Vec<(String, String)>,
     /// Whether a job without `name` is a fault, as it is for registering.

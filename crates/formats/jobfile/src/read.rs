@@ -174,6 +174,8 @@ fn draft(
     let mut stated = None;
     if let Some(namespace) = &options.namespace {
         stated = job.insert("namespace".to_owned(), namespace.as_str().into());
+    } else if let Some(namespace) = &options.namespace_if_unset {
+        job.entry("namespace").or_insert_with(|| namespace.as_str().into());
     }
     // What a file names in its own namespace moves along with it. `default/` is how a name stays.
     let stated = stated.as_ref().and_then(Value::as_str).filter(|stated| *stated != "default");

@@ -123,7 +123,7 @@ pub use placement::{By, Placement, Policy, WhenFull};
 pub use pool::{AddPool, Pool, PoolSettings, Pools, ProviderEc2, ProviderProgram, RemovePool};
 pub use process::{Process, Slurm, SoftAndHard, Ulimit};
 pub use read::{Parsed, name, read};
-pub use read_job::read_job;
+pub use read_job::{read_job, read_job_in};
 pub use receiver::{Receiver, RunAlerts, parse_receiver};
 pub use registered::{
     AppliedJob, AppliedJobs, ChangeRequest, JobDetail, JobVersion, RegisteredJob, RegisteredJobs,

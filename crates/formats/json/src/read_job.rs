@@ -2,7 +2,7 @@
 
 use model::job::limits::FAULTS_MAX;
 use model::job::{Fault, Tally};
-use model::{JobSpec, TaskSpec};
+use model::{JobId, JobSpec, TaskSpec};
 
 use crate::job::Job;
 use crate::read::{Parsed, convert};
@@ -14,9 +14,23 @@ const LISTS: [&str; 2] = ["tasks", "finally"];
 /// Parses a job, for as long as it `is_wanted`. If there are faults, they include those that
 /// [`JobSpec::faults`] finds in what could be parsed.
 pub fn read_job(text: &[u8], is_wanted: &dyn Fn() -> bool) -> Result<Parsed<JobSpec>, ParseError> {
+    read_job_in("", text, is_wanted)
+}
+
+/// The same, for a job that is in `namespace` unless it names its own. An empty one is the default.
+pub fn read_job_in(
+    namespace: &str,
+    text: &[u8],
+    is_wanted: &dyn Fn() -> bool,
+) -> Result<Parsed<JobSpec>, ParseError> {
     let mut tasks =
         Tasks { lists: Default::default(), open: 0, tally: Tally::default(), is_wanted };
-    let (rest, mut faults) = tree::read(text, Some(&mut tasks))?;
+    let (mut rest, mut faults) = tree::read(text, Some(&mut tasks))?;
+    if !namespace.is_empty()
+        && let Some(fields) = rest.value.as_object_mut()
+    {
+        fields.entry("namespace").or_insert_with(|| namespace.into());
+    }
 
     let head = convert::<Job>(rest, "", &mut faults);
     let [mut main, mut finally] = tasks.lists;
@@ -30,7 +44,13 @@ pub fn read_job(text: &[u8], is_wanted: &dyn Fn() -> bool) -> Result<Parsed<JobS
         task.graph.is_finally = true;
     }
     main.specs.append(&mut finally.specs);
-    let mut job = JobSpec { tasks: main.specs, ..head };
+    // The names in the head have been read already, and a second time would move those with `default/`.
+    let namespace = head.namespace.clone();
+    let mut body = JobSpec { namespace, tasks: main.specs, ..JobSpec::default() };
+    body.rename_locks_and_secrets(JobId::read_in);
+    let mut job = JobSpec { tasks: body.tasks, ..head };
+    let locks = job.graph.locks.clone();
+    job.hold_locks(&locks);
     job.give_directories();
 
     if !faults.is_empty() {
@@ -106,6 +126,19 @@ mod tests {
         let whole = crate::read::<Job>(text).unwrap();
         assert_eq!(read.faults, []);
         assert_eq!(Ok(read.value), whole.value.into_spec());
+    }
+
+    #[test]
+    fn bare_names_are_those_of_the_namespace_of_the_job_or_else_of_the_caller() {
+        let read = |head: &str| {
+            let task = r#"{"command":["a"],"locks":{"db":1,"default/api":1}}"#;
+            let text = format!(r#"{{{head}"locks":{{"all":1}},"tasks":[{task}]}}"#);
+            let job = read_job_in("staging", text.as_bytes(), &|| true).unwrap().value;
+            let locks = Vec::from_iter(job.tasks[0].locks.iter().map(|(name, _)| name)).join(" ");
+            format!("{}: {locks}", job.namespace)
+        };
+        assert_eq!(read(""), "staging: api staging/all staging/db");
+        assert_eq!(read(r#""namespace":"default","#), "default: all api db");
     }
 
     #[test]

@@ -12,7 +12,7 @@ use tonic::Status;
 
 use crate::failure::Failure;
 use crate::show::out;
-use crate::{left_behind, working_dir};
+use crate::{left_behind, user, working_dir};
 
 /// A job file that has been read.
 pub(crate) struct JobFile {
@@ -49,7 +49,8 @@ pub(crate) fn read_text(path: &Path, bytes_max: usize) -> Result<(String, String
 impl JobFile {
     /// Reads a file whose job is submitted next.
     pub(crate) fn read_to_submit(path: &Path, secrets: Vec<Secret>) -> Result<JobFile, Failure> {
-        JobFile::read(path, jobfile::Options { secrets, ..Default::default() })
+        let namespace_if_unset = user::namespace_of_task();
+        JobFile::read(path, jobfile::Options { secrets, namespace_if_unset, ..Default::default() })
     }
 
     /// Reads a file. Its tasks run in its directory unless they name another.

@@ -30,6 +30,8 @@ pub struct TaskCaller {
     pub is_for_slurm: bool,
     /// How the submitter of its run was narrowed.
     pub narrowing: model::Narrowing,
+    /// The namespace of its run, in which its bare names are read.
+    pub namespace: String,
 }
 
 /// Gives each assignment that asks for it its token, as a masked secret.
@@ -60,16 +62,34 @@ fn text(secrets: &Secrets, claims: &[u8]) -> String {
     )
 }
 
+fn claims(text: &str) -> Option<Vec<u8>> {
+    let (digits, _) = text.strip_prefix(PREFIX)?.split_once('-')?;
+    hex::decode(digits).ok()
+}
+
+/// The namespace that the token of a task names, for its holder. Nothing is verified.
+pub fn namespace(text: &str) -> Option<String> {
+    let token = TaskToken::decode(&claims(text)?[..]).ok()?;
+    Some(token.namespace).filter(|namespace| !namespace.is_empty())
+}
+
 /// What a token says, and the text that it has if this cluster has issued it.
 pub fn read(secrets: &Secrets, given: &[u8]) -> Option<(TaskCaller, String)> {
-    let (digits, _) = std::str::from_utf8(given).ok()?.strip_prefix(PREFIX)?.split_once('-')?;
-    let claims = hex::decode(digits).ok()?;
-    let TaskToken { attempt, fence, owner, run_as, is_for_gang, is_for_slurm, narrowing } =
-        TaskToken::decode(&claims[..]).ok()?;
+    let claims = claims(std::str::from_utf8(given).ok()?)?;
+    let TaskToken {
+        attempt,
+        fence,
+        owner,
+        run_as,
+        is_for_gang,
+        is_for_slurm,
+        narrowing,
+        namespace,
+    } = TaskToken::decode(&claims[..]).ok()?;
     let parent = Parent { attempt: attempt?.into(), fence: Fence(fence) };
     let narrowing = narrowing.unwrap_or_default().into();
     Some((
-        TaskCaller { parent, owner, run_as, is_for_gang, is_for_slurm, narrowing },
+        TaskCaller { parent, owner, run_as, is_for_gang, is_for_slurm, narrowing, namespace },
         text(secrets, &claims),
     ))
 }

@@ -145,10 +145,11 @@ impl Runs<'_> {
         Ok(Some(RunOwner { run: resolved.run.0, owner: resolved.spec.owner.clone() }))
     }
 
-    /// Replaces `last` or a name in `id` by the number of the run that it means to the observer.
+    /// Replaces `last` or a name in `id` by the number of the run that it means to the observer in this namespace.
     pub async fn locate(
         &self,
         observer: &Observer,
+        namespace: &str,
         id: &str,
         purpose: Purpose,
     ) -> Result<String, Refused> {
@@ -158,7 +159,9 @@ impl Runs<'_> {
         }
 
         let located = self
-            .read(|view, history| query::locate(view, history, observer, selector, purpose))
+            .read(|view, history| {
+                query::locate(view, history, observer, namespace, selector, purpose)
+            })
             .await?;
         Ok(located.to_string())
     }

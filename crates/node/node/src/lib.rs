@@ -38,6 +38,7 @@ pub use node_base::info::Info;
 pub use node_base::lock::lock_holder;
 pub use node_base::metrics::DROPPED_LOG_LINES;
 pub use node_base::stopping::StopReason;
+pub use node_base::task_token::namespace as namespace_of_task;
 pub use node_cluster::hook::HookConfig;
 pub use node_cluster::{ClusterConfig, Join, snapshot as cluster_snapshot};
 pub use node_services::doctor::examine_machine;

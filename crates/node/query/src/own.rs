@@ -16,15 +16,22 @@ use crate::{NamedRuns, View, resolve};
 /// The most ended runs that are fetched in one step.
 const PAGE_MAX: usize = 1_000;
 
-/// The selector with the number of the run that it means to the observer.
+/// The selector with the number of the run that it means to the observer. A bare name is read in `namespace`.
 pub fn locate(
     view: &View,
     history: &History,
     observer: &Observer,
+    namespace: &str,
     selector: Selector,
     purpose: Purpose,
 ) -> Result<Selector, Refused> {
-    let look = |wanted: &Selector| latest_of(view, history, observer, &wanted.run, Purpose::Look);
+    let run_of = |wanted: &Selector, purpose: Purpose| match &wanted.run {
+        RunSelector::Name(name) => {
+            named_run(view, history, observer, &JobId::read_in(namespace, name), purpose)
+        }
+        other => latest_of(view, history, observer, other, purpose),
+    };
+    let look = |wanted: &Selector| run_of(wanted, Purpose::Look);
     let in_namespace = selector.in_namespace().and_then(|other| Some((look(&other).ok()?, other)));
     let selector = match in_namespace {
         None => selector,
@@ -43,7 +50,7 @@ pub fn locate(
             other
         }
     };
-    let run = latest_of(view, history, observer, &selector.run, purpose)?;
+    let run = run_of(&selector, purpose)?;
     Ok(Selector { run: RunSelector::Id(run), ..selector })
 }
 

@@ -51,6 +51,8 @@ pub struct Caller {
     /// Whether that attempt is a job of `sbatch` or `srun`. It may then change all runs of its owner,
     /// and start commands in its own members. What it submits is no child.
     pub is_slurm_job: bool,
+    /// The namespace in which its bare names are read: that of its run for a task, and empty for the default one.
+    pub namespace: String,
     /// The login, if the request has one instead of the token itself.
     pub login: Option<Login>,
     /// What the rights hang on.
@@ -103,7 +105,7 @@ impl Caller {
 
     /// A task that has presented its token.
     pub(crate) fn from_task(
-        TaskCaller { parent, owner, run_as, is_for_gang, is_for_slurm, narrowing }: TaskCaller,
+        TaskCaller { parent, owner, run_as, is_for_gang, is_for_slurm, narrowing, namespace }: TaskCaller,
     ) -> Caller {
         let name = format!("run:{}", parent.attempt.element.run);
         Caller {
@@ -115,6 +117,7 @@ impl Caller {
             task: Some(parent),
             is_member: is_for_gang,
             is_slurm_job: is_for_slurm,
+            namespace,
             narrowing,
             credential: Credential::Task,
             ..Caller::default()

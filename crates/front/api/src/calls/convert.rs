@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model::{JobDefinition, JobGraph, JobSpec, TaskSpec, TaskState};
+use model::{JobDefinition, JobGraph, JobId, JobSpec, TaskSpec, TaskState};
 use node_services::{Refused, query};
 use proto::{api, job};
 
@@ -55,6 +55,10 @@ fn complete(task: &mut job::Task) -> Result<(), proto::InvalidField> {
 
 /// Gives a job the user that the caller may choose, and refuses what only nodes may put into it.
 pub(crate) fn accept_job(caller: &Caller, job: &mut JobSpec) -> Result<(), Refused> {
+    if job.namespace.is_empty() && !caller.namespace.is_empty() {
+        job.namespace.clone_from(&caller.namespace);
+        job.rename_locks_and_secrets(JobId::read_in);
+    }
     job.run_as = caller.resolve_run_as(&job.run_as)?;
     caller.require_rights_to_drained_nodes(job)?;
     (job.source, job.narrowing) = Default::default();

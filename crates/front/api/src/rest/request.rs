@@ -184,14 +184,17 @@ impl<T: DeserializeOwned + Serialize + Default, S: Send + Sync> FromRequest<S> f
     }
 }
 
-/// The job in a JSON body.
-pub(super) async fn job(request: Request) -> Result<JobSpec, Problem> {
+/// The job in a JSON body, which is in the caller's namespace unless it names another.
+pub(super) async fn job(caller: &Caller, request: Request) -> Result<JobSpec, Problem> {
+    let namespace = caller.namespace.clone();
     let (parts, body) = request.into_parts();
     let bytes = json_text(&parts.headers, body, JOB_BYTES_MAX).await?;
     let bytes = bytes.unwrap_or(Bytes::from_static(b"{}"));
     let Parsed { value, faults } = match bytes.len() {
-        ..LARGE_BYTES => json::read_job(&bytes, &|| true)?,
-        _ => while_wanted(move |is_wanted| json::read_job(&bytes, is_wanted)).await?,
+        ..LARGE_BYTES => json::read_job_in(&namespace, &bytes, &|| true)?,
+        _ => {
+            while_wanted(move |is_wanted| json::read_job_in(&namespace, &bytes, is_wanted)).await?
+        }
     };
     if faults.is_empty() { Ok(value) } else { Err(Problem::faults(faults)) }
 }

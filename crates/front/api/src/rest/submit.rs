@@ -46,7 +46,7 @@ pub(super) async fn submit(
         let (spec, text) = job_file::job(&caller, request).await?;
         (spec, Some(text))
     } else {
-        (request::job(request).await?, None)
+        (request::job(&caller, request).await?, None)
     };
     if spec.origin.is_empty() {
         "rest".clone_into(&mut spec.origin);

@@ -108,8 +108,14 @@ fn many_runs_of_a_colleague_hide_nothing() {
 /// The id with a run's number that a text means to its owner, or why it is refused.
 fn located(world: &World, text: &str) -> String {
     let selector = model::Selector::parse(text).unwrap();
-    let found =
-        crate::locate(&world.view(), &world.history, &observer("ann"), selector, Purpose::Change);
+    let found = crate::locate(
+        &world.view(),
+        &world.history,
+        &observer("ann"),
+        "",
+        selector,
+        Purpose::Change,
+    );
     found.map_or_else(|refused| refused.to_string(), |selector| selector.to_string())
 }
 

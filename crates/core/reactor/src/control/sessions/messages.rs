@@ -144,6 +144,7 @@ fn assignment(
         owner: run.spec.owner.clone(),
         run_as: run.spec.run_as.clone(),
         narrowing: run.spec.narrowing.get().map(Into::into),
+        namespace: run.spec.namespace.clone(),
         ..for_node.token_scope()
     });
     if spec.takes_idle_gpus() {

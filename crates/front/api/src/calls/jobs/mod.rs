@@ -116,7 +116,8 @@ impl Service {
         job: &str,
     ) -> Result<(GetJobResponse, JobDefinition), Refused> {
         caller.require_role(Role::Viewer, "look at a job")?;
-        let (id, version) = JobId::parse_with_version(job).map_err(invalid)?;
+        let job = JobId::read_in(&caller.namespace, job);
+        let (id, version) = JobId::parse_with_version(&job).map_err(invalid)?;
         if caller.narrowing.is_only_jobs
             && (version.is_some() || !caller.narrowing.jobs.contains(&id))
         {
@@ -180,7 +181,8 @@ impl Service {
 
         let actor = caller.resolve_actor(&request.actor)?;
         let owner = caller.owner_acting_as(&actor);
-        let (id, version) = JobId::parse_with_version(&request.job).map_err(invalid)?;
+        let name = JobId::read_in(&caller.namespace, &request.job);
+        let (id, version) = JobId::parse_with_version(&name).map_err(invalid)?;
         if !caller.narrowing.jobs.contains(&id) {
             rights::require_own_rights(caller)?;
         }

@@ -28,7 +28,7 @@ impl Service {
         purpose: Purpose,
     ) -> Result<(Sight, String), Refused> {
         let observer = caller.observer();
-        let id = self.handle.runs().locate(&observer, id, purpose).await?;
+        let id = self.handle.runs().locate(&observer, &caller.namespace, id, purpose).await?;
         if !caller.narrowing.hides_any() {
             return Ok((Sight::Details, id));
         }

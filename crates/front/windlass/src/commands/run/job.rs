@@ -223,7 +223,7 @@ impl JobArgs {
         let task = self.task_spec()?;
         let user = user::name();
         Ok(JobSpec {
-            namespace: "default".to_owned(),
+            namespace: user::namespace_of_task().unwrap_or_else(|| "default".to_owned()),
             owner: user.clone(),
             actor: format!("user:{user}"),
             origin: "cli".to_owned(),
@@ -266,7 +266,8 @@ impl JobArgs {
         task.priority = self.priority.unwrap_or(task.priority);
         self.limits.check_units()?;
         self.limits.fill(&mut task);
-        task.locks = self.locks.iter().cloned().collect();
+        task.locks =
+            self.locks.iter().map(|(name, amount)| (user::full_name(name), *amount)).collect();
         task.nodes = self.nodes.selection().into();
         task.graph = TaskGraph { children: self.children, ..TaskGraph::default() }.into();
 

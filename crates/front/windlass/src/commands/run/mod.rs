@@ -230,7 +230,8 @@ async fn registered(
     };
     let started = start(args, Client::connect(target).await?, Work::Registered(run), verbose).await;
     started.map_err(|mut failure| {
-        if failure.missing == Some(model::Missing::Job) {
+        // In a task of another namespace, the node's error says where it has looked.
+        if failure.missing == Some(model::Missing::Job) && user::full_name(name) == name {
             return words::no_job(&[], &[name]);
         }
         for fault in &failure.faults {

@@ -7,6 +7,7 @@ use model::{Secret, SecretRef};
 
 use crate::commands::secret;
 use crate::failure::Failure;
+use crate::user;
 
 /// A larger secret does not fit into a task's environment.
 const FILE_BYTES_MAX: u64 = 1 << 20;
@@ -28,7 +29,9 @@ impl SecretArgs {
     /// The variables whose values are named secrets.
     pub(super) fn named(&self) -> Vec<(String, SecretRef)> {
         let pairs = self.secret.iter().map(|text| text.split_once('=').unwrap_or((text, text)));
-        pairs.map(|(variable, name)| (variable.to_owned(), SecretRef::new(name))).collect()
+        pairs
+            .map(|(variable, name)| (variable.to_owned(), SecretRef::new(&user::full_name(name))))
+            .collect()
     }
 
     /// The secrets in plain text; the node encrypts them.

@@ -1,6 +1,6 @@
 //! Jobs with one name in several namespaces.
 
-use super::{apply, done, line, refused, set_secret, write};
+use super::{apply, done, line, read, refused, set_secret, write};
 use crate::node::Home;
 
 #[test]
@@ -64,4 +64,31 @@ fn names_in_the_namespace_of_a_file_move_with_it_and_a_rerun_stays_in_its_own() 
     done(line(&node, "apply load.yaml --namespace staging"));
     assert_eq!(done(line(&node, "run staging/load")), "5\n");
     refused(line(&node, "rerun 1 --file load.yaml"), "the run is of the namespace `staging`");
+}
+
+#[test]
+fn the_bare_names_of_a_task_are_those_of_its_namespace() {
+    let node = Home::new().up();
+    set_secret(&node, "key", "production");
+    set_secret(&node, "staging/key", "trial");
+    apply(&node, "name: publish\ntasks: [{script: echo real >> log}]");
+    apply(&node, "name: publish\nnamespace: staging\ntasks: [{script: echo test >> log}]");
+    write(&node, "size.sh", "echo ${#KEY} >> log");
+    write(&node, "child.yaml", "tasks: [{secrets: [KEY=key], script: sh size.sh}]");
+    let script = "windlass run publish
+        windlass run default/publish
+        windlass run -d --name piece --secret KEY=key --lock db -- sh size.sh
+        windlass wait piece
+        windlass run --secret KEY=default/key -- sh size.sh
+        windlass run --file child.yaml";
+    write(&node, "drive.sh", script);
+    apply(
+        &node,
+        "name: drive\nnamespace: staging\ntasks: [{children: true, script: sh -e drive.sh}]",
+    );
+
+    done(line(&node, "run staging/drive"));
+    assert_eq!(read(&node, "log"), "test\nreal\n5\n10\n5\n");
+    let piece = done(line(&node, "status staging/piece"));
+    assert!(piece.contains("staging/db"), "{piece}");
 }
