@@ -255,6 +255,17 @@ impl JobDefinition {
         }
     }
 
+    /// Whether a run without a tick would lack its period: a schedule states one, or a task names its variables.
+    pub fn needs_period(&self) -> bool {
+        let names_period = |task: &TaskSpec| {
+            let mut texts = task.command.iter().chain(task.env.iter().map(|(_, value)| value));
+            texts.any(|text| text.contains("WINDLASS_PERIOD_"))
+        };
+        let mut stated = self.schedules.iter().filter_map(|schedule| schedule.period);
+        stated.any(|kind| kind != PeriodKind::SincePrevious)
+            || (!self.schedules.is_empty() && self.job.tasks.iter().any(names_period))
+    }
+
     /// The schedule with this name.
     pub fn schedule(&self, name: &str) -> Option<&ScheduleSpec> {
         self.schedules.iter().find(|schedule| schedule.name == name)

@@ -155,6 +155,18 @@ fn a_failed_day_keeps_no_results_after_its_input_has_run_again() {
 }
 
 #[test]
+fn a_job_that_works_on_a_period_does_not_run_without_a_tick() {
+    let node = Home::new().up();
+    apply(&node, &job("stated", "5 * * * *", "period: ended", "", "true"));
+    apply(&node, &job("named", "0 1 * * *", "", "yesterday", "echo $WINDLASS_PERIOD_START"));
+    for name in ["stated", "named"] {
+        refused(line(&node, &format!("run {name}")), &format!("`windlass schedule run {name}`"));
+    }
+    apply(&node, &job("dated", "0 1 * * *", "", "yesterday", "echo $PARAM_DAY"));
+    assert_eq!(done(line(&node, "run dated --param day=2026-03-02")), "2026-03-02\n");
+}
+
+#[test]
 fn another_date_counts_for_no_tick() {
     let node = loaded();
     let backfill = "schedule backfill load --period 2026-03-04 --param day=2026-03-09";
