@@ -50,7 +50,7 @@ impl ResultFiles {
         match (result, items.transpose()) {
             (Ok(result), Ok(items)) => Results {
                 result: result.map(|text| without_line_ending(&text).into()),
-                items: items.map(Into::into),
+                items: items.map(|text| clean_list(&text).into()),
                 ..Results::default()
             },
             (Err(fault), _) | (_, Err(fault)) => Results::refused(fault),
@@ -110,6 +110,12 @@ fn without_line_ending(text: &str) -> &str {
     text.strip_suffix("\r\n").or_else(|| text.strip_suffix('\n')).unwrap_or(text)
 }
 
+/// A list without a byte-order mark and blank lines. Stored lists are read as they are, so it is done here.
+fn clean_list(text: &str) -> String {
+    let lines = text.trim_start_matches('\u{feff}').split_inclusive('\n');
+    lines.filter(|line| !line.trim().is_empty()).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use model::RunId;
@@ -133,6 +139,16 @@ mod tests {
         assert_eq!(written(" a\n\nb\n\n").result.as_deref(), Some(" a\n\nb\n"));
         assert_eq!(written(&"x".repeat(64 << 10)).fault, "");
         assert_eq!(after(None, |_| ()), Results { items: Some("".into()), ..Results::default() });
+    }
+
+    #[test]
+    fn a_byte_order_mark_and_blank_lines_are_no_items() {
+        for written in ["\u{feff}a\r\n\r\n \n b\r\n\r\n", "\u{feff}[\"a\",\r\n\r\n\" b\"]"] {
+            let results =
+                after(None, |path| fs::write(path.with_extension("items"), written).unwrap());
+            let list = model::results::ItemList::parse(results.items.unwrap()).unwrap();
+            assert_eq!([0, 1, 2].map(|at| list.get(at)), [Some("a"), Some(" b"), None]);
+        }
     }
 
     #[test]
