@@ -210,6 +210,7 @@ fn set_variables(definition: &mut JobDefinition, variables: &[(String, String)])
             task.env.retain(|(own, _)| own != name);
             task.add_variable(name, &value);
         }
+        definition.overridden_variables.push(name.clone());
     }
 }
 

@@ -111,6 +111,8 @@ impl Jobs<'_> {
             renamed_from: String::new(),
             // Exempt: messages start no work.
             skips_default_receivers: false,
+            // Exempt: only the check before an `apply` reads them.
+            overridden_variables: Vec::new(),
         };
         if !definition.faults().is_empty() {
             return None;

@@ -44,6 +44,8 @@ pub struct JobDefinition {
     pub renamed_from: String,
     /// Whether the cluster's default receivers get none of its alerts.
     pub skips_default_receivers: bool,
+    /// The variables that `apply --env` has set in all tasks, in place of the file's.
+    pub overridden_variables: Vec<String>,
 }
 
 /// The moment that a run is for: a tick of a schedule, or the time of a request.

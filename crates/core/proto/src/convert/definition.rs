@@ -39,6 +39,8 @@ pub fn split_definition(bytes: &[u8]) -> Result<(JobDefinition, Vec<u8>), Invali
         renamed_from: String,
         #[prost(bool, tag = "8")]
         skips_default_receivers: bool,
+        #[prost(string, repeated, tag = "9")]
+        overridden_variables: Vec<String>,
     }
     let Definition {
         job,
@@ -48,6 +50,7 @@ pub fn split_definition(bytes: &[u8]) -> Result<(JobDefinition, Vec<u8>), Invali
         watch,
         renamed_from,
         skips_default_receivers,
+        overridden_variables,
     } = Definition::decode(bytes).map_err(|_| InvalidField("definition"))?;
     let rest = job::Definition {
         job: job.first().map(|_| Default::default()),
@@ -58,6 +61,7 @@ pub fn split_definition(bytes: &[u8]) -> Result<(JobDefinition, Vec<u8>), Invali
         source: String::new(),
         renamed_from,
         skips_default_receivers,
+        overridden_variables,
     };
     Ok((rest.try_into()?, job.concat()))
 }
@@ -94,6 +98,7 @@ fn with_job(definition: &JobDefinition, job: job::Job) -> job::Definition {
         source: definition.source.clone(),
         renamed_from: definition.renamed_from.clone(),
         skips_default_receivers: definition.skips_default_receivers,
+        overridden_variables: definition.overridden_variables.clone(),
     }
 }
 
@@ -129,6 +134,7 @@ impl TryFrom<job::Definition> for JobDefinition {
             source: definition.source,
             renamed_from: definition.renamed_from,
             skips_default_receivers: definition.skips_default_receivers,
+            overridden_variables: definition.overridden_variables,
             params: definition
                 .params
                 .into_iter()
@@ -331,6 +337,7 @@ mod tests {
             source: "infra".into(),
             renamed_from: "daily".into(),
             skips_default_receivers: true,
+            overridden_variables: vec!["DATA".into()],
             webhook: Some(Box::new(model::definition::IncomingWebhook {
                 secret: model::SecretRef::new("hook"),
                 params: vec![("day".into(), "${body.day}".into())],

@@ -118,6 +118,7 @@ impl Registration {
         };
         JobDefinition {
             source: String::new(),
+            overridden_variables: Vec::new(),
             renamed_from: renamed_from.unwrap_or_default(),
             skips_default_receivers: default_receivers == Some(false),
             params: params.into_iter().map(|(name, param)| param.into_spec(name)).collect(),
@@ -133,6 +134,7 @@ impl From<&JobDefinition> for Registration {
     fn from(definition: &JobDefinition) -> Registration {
         let JobDefinition {
             source: _,
+            overridden_variables: _,
             renamed_from,
             skips_default_receivers,
             job,

@@ -3,6 +3,7 @@
 mod backfill;
 mod moves;
 mod outlook;
+mod overrides;
 mod schedules;
 pub mod sources;
 mod waits;
@@ -192,6 +193,7 @@ impl Jobs<'_> {
             if faults.is_empty() {
                 faults = self.submissions.cluster_faults(TasksToRun::all(&definition.job)).await?;
                 faults.extend(past_times(view, definition));
+                faults.extend(overrides::dropped(view, definition));
                 faults.extend(faults_if_new(view, definition));
             }
             for fault in faults {
@@ -223,6 +225,8 @@ impl Jobs<'_> {
         let mut compared = definition.clone();
         compared.job.remove_attributes(|_| true);
         compared.job.narrowing = Default::default();
+        // The file that `job show` prints has the same values without `--env`.
+        compared.overridden_variables.clear();
         let compared = proto::encode_definition(&compared);
         let mut digest = Sha256::digest(&compared).to_vec();
         if secrets::has_unsealed(&definition.job) {

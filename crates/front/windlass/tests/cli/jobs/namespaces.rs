@@ -92,3 +92,19 @@ fn the_bare_names_of_a_task_are_those_of_its_namespace() {
     let piece = done(line(&node, "status staging/piece"));
     assert!(piece.contains("staging/db"), "{piece}");
 }
+
+#[test]
+fn an_apply_that_forgets_a_variable_is_refused() {
+    let node = Home::new().up();
+    write(&node, "load.yaml", "name: load\nenv: {DATA: real}\ntasks: [{script: echo $DATA}]");
+    let staging =
+        |flags: &str| line(&node, &format!("apply load.yaml --namespace staging {flags}"));
+    done(staging("--env DATA=test"));
+    for flags in ["", "--env DTA=test"] {
+        refused(staging(flags), "`staging/load` was applied with `--env DATA=…`");
+    }
+    assert_eq!(done(line(&node, "run staging/load")), "test\n");
+
+    done(staging("--env DATA=real"));
+    assert!(done(staging("")).contains("unchanged"));
+}
