@@ -35,6 +35,8 @@ pub struct Schedule {
     pub paused: Option<Box<Pause>>,
     /// The number of its runs that have failed since the last one succeeded.
     pub failures: u32,
+    /// The number of its latest runs in a row that a later tick has replaced.
+    pub replaced_runs: u32,
     /// There has been an alert since its last run succeeded.
     pub is_alerting: bool,
     /// The latest tick that one of those alerts was about, Unix milliseconds.
@@ -157,6 +159,7 @@ impl Schedule {
             unknown_until_ms: 0,
             paused: None,
             failures: 0,
+            replaced_runs: 0,
             is_alerting: false,
             alerted_tick_ms: 0,
             active: Sparse::default(),

@@ -257,6 +257,14 @@ impl Scheduler<'_> {
             self.schedule.note_repair(tick_ms, run);
             self.schedule.deadlines.retain(|(_, of_tick_ms)| *of_tick_ms > tick_ms);
         }
+        if pending.trigger != Trigger::Backfill && self.context.level >= level::JOB_HEALTH {
+            let is_by_tick = last.canceled.as_ref().is_some_and(|by| by.actor == Actor::Schedule);
+            if alert.is_none() && is_by_tick {
+                self.replaced(run, pending.tick);
+            } else {
+                self.schedule.replaced_runs = 0;
+            }
+        }
         match alert {
             Some((AlertKind::Succeeded, _)) if pending.trigger == Trigger::Backfill => {
                 self.repaired(run, pending.tick);
@@ -325,6 +333,19 @@ impl Scheduler<'_> {
         let is_awaited = self.state.jobs.waiting_for(&self.id.job).next().is_some();
         if is_awaited && has_gone_on && self.schedule.failures == 0 {
             self.succeeded(run, tick);
+        }
+    }
+
+    /// One replaced run is what the policy asks for. Several in a row may mean that none will ever finish.
+    fn replaced(&mut self, run: RunId, tick: Moment) {
+        self.schedule.replaced_runs = self.schedule.replaced_runs.saturating_add(1);
+        let count = self.schedule.replaced_runs;
+        if count >= self.spec().alert_after_failures.max(2) {
+            let outline = format!(
+                "run {run} was replaced by a later tick before it ended, as {count} runs in a row were"
+            );
+            self.raise(AlertKind::Failed, tick, Some(run), outline.clone());
+            self.tell_default_receivers(AlertKind::Failed, tick, Some(run), outline);
         }
     }
 

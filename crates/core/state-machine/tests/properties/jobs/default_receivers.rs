@@ -1,7 +1,7 @@
 //! What default receivers are told about registered jobs, and what a job remembers of its runs.
 
 use model::definition::AlertKind::{self, Failed, Missed};
-use model::definition::{Alert, AlertTarget};
+use model::definition::{Alert, AlertTarget, Overlap};
 use model::{JobDefinition, Source, TaskState, level};
 use proto::job::{NotStarted, not_started, outcome::Ending};
 use proto::record::{self, command::Kind};
@@ -228,4 +228,23 @@ fn a_failed_backfill_does_not_recover_by_the_backfill_of_another_tick() {
     assert_eq!(run_backfill(1, FAILURE), ["ops failed 1"]);
     assert_eq!(run_backfill(2, SUCCESS), ["ops failed 1"]);
     assert_eq!(run_backfill(1, SUCCESS), ["ops failed 1", "ops recovered 3"]);
+}
+
+#[test]
+fn two_replaced_runs_in_a_row_are_a_failure() {
+    for (overlap, own, receiver) in
+        [(Overlap::Replace, vec![], "ops"), (Overlap::Terminate, vec![to(Failed, "ann")], "ann")]
+    {
+        let mut definition = overlapping(overlap);
+        definition.schedules[0].alerts = own;
+        let mut world = with_default(&definition);
+        world.tick([1, 2]);
+        world.end(2, SUCCESS);
+        world.tick([3, 4]);
+        assert_eq!(waiting(&world), [""; 0]);
+
+        world.state = restored(&world.state, 100);
+        world.tick([5]);
+        assert_eq!(waiting(&world), [format!("{receiver} failed 4")]);
+    }
 }
