@@ -103,6 +103,10 @@ actors! {
     Timeout = "timeout",
     /// The end of the token of a job's author.
     TokenRevoked = "token-revoked",
+    /// A watch.
+    Watch = "watch",
+    /// A delivery to a webhook.
+    Webhook = "webhook",
     /// A node that returns what it has not started.
     Withdraw = "withdraw",
 }

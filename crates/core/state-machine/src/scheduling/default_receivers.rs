@@ -5,7 +5,9 @@
 //! an error's text, which can quote a command or a parameter.
 
 use model::definition::{AlertKind, AlertTarget};
-use model::{JobDefinition, JobId, Moment, RunId, TaskState, Trigger};
+use model::{
+    Actor, JobDefinition, JobId, JobSpec, Moment, RunId, TaskPosition, TaskState, Trigger,
+};
 use proto::record::Webhook;
 
 use super::Scheduler;
@@ -94,6 +96,47 @@ pub(super) fn run_ended(
         };
         recover(state, context, &definition, message);
     }
+}
+
+/// Passes on that a run which no person has started waits for an approval. Each needs an answer of its
+/// own, so none is held back.
+pub(super) fn approval_waits(state: &mut State, context: &Context, run: RunId, task: TaskPosition) {
+    let asking = state.runs.get_if_decoded(run).filter(|of| of.awaits_approval(task));
+    let Some(job) = asking.map(|of| of.spec.clone()) else { return };
+    let actor = Actor::parse(&job.actor);
+    if !matches!(actor, Actor::Schedule | Actor::Watch | Actor::Webhook) {
+        return;
+    }
+
+    let outline = format!("run {run} waits for an approval");
+    if let Some((definition, message)) = untold(state, run, &job, AlertKind::Approval, outline)
+        && !definition.skips_default_receivers
+    {
+        send(state, context, &definition, message, 0);
+    }
+}
+
+/// The registered job of a run and a message about the run, unless that sends messages of this kind itself.
+fn untold(
+    state: &State,
+    run: RunId,
+    job: &JobSpec,
+    kind: AlertKind,
+    outline: String,
+) -> Option<(JobDefinition, Webhook)> {
+    let source = job.source.as_ref()?;
+    if job.alerts.iter().any(|alert| alert.is_message_for(kind)) {
+        return None;
+    }
+    let registered = state.jobs.get(&JobId::new(&job.namespace, &job.name))?;
+    let message = Webhook {
+        kind: kind.to_string(),
+        tick_ms: source.tick_ms,
+        run: run.0,
+        summary: outline,
+        ..Webhook::default()
+    };
+    Some((registered.current().definition(), message))
 }
 
 /// Passes on a failure that belongs to no run, unless the job sends messages about failures itself.

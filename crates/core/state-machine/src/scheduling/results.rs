@@ -36,6 +36,7 @@ pub(crate) fn settle_all(state: &mut State, context: &mut Context) {
 fn settle(state: &mut State, context: &mut Context) {
     for (run, task) in std::mem::take(&mut context.asking) {
         dispatch::approval_waits(state, context, run, task);
+        default_receivers::approval_waits(state, context, run, task);
     }
     while let Some(event) = context.events.get(context.settled) {
         context.settled += 1;

@@ -1,6 +1,6 @@
 //! A delivery to a webhook starts a run, unless it has had one in the last seven days.
 
-use model::{RunId, level};
+use model::{Actor, RunId, level};
 use proto::record::Delivery;
 
 use super::{Hash, Job};
@@ -79,7 +79,7 @@ fn start(
     );
     let in_order = job.definition.webhook.as_ref().is_some_and(|webhook| webhook.in_order);
     let run = match job.instance(&params, in_order) {
-        Ok(instance) => job.start(state, context, instance, "webhook"),
+        Ok(instance) => job.start(state, context, instance, &Actor::Webhook),
         Err(why) => return ("refused", Err(why)),
     };
     let Ok(id) = run else { return ("unavailable", run) };

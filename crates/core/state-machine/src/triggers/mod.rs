@@ -138,12 +138,12 @@ impl Job {
         state: &mut State,
         context: &mut Context,
         job: JobSpec,
-        origin: &str,
+        actor: &Actor,
     ) -> Result<RunId, String> {
         let source = Source { version: self.version.number, ..Source::default() };
         let mut job = with_authors_rights(state, &self.version, job, source)?;
-        job.origin = origin.to_owned();
-        job.actor = origin.to_owned();
+        job.origin = actor.to_string();
+        job.actor = actor.to_string();
         job.source.take_if(|_| job.name.is_empty());
         Ok(new_run::create(state, context, job))
     }

@@ -1,5 +1,6 @@
 //! The looks of a watch. Each is a run without a name, whose output the leader reads; history then forgets it.
 
+use model::Actor;
 use model::definition::{LOOK_LABEL, Watch};
 use proto::job::{Label, TriggerEvent};
 use proto::record::{Look, RunFilter};
@@ -18,7 +19,7 @@ pub(super) fn start_look(state: &mut State, context: &mut Context, job: &Job) ->
     state.triggers_mut(&job.id).watch.begun_ms = context.now_ms;
     let max_time_ms = state.sharing.max_time_ms(&job.definition.job.owner);
     let look = job.definition.look(job.now, max_time_ms).map_err(first);
-    match look.and_then(|look| job.start(state, context, look, "watch")) {
+    match look.and_then(|look| job.start(state, context, look, &Actor::Watch)) {
         Ok(run) => state.triggers_mut(&job.id).watch.run = run.0,
         Err(why) => end(state, context, job, &format!("it cannot start: {why}")),
     }
@@ -94,7 +95,7 @@ fn start(state: &mut State, context: &mut Context, job: &Job, watch: &Watch, key
     } else {
         job.instance(&[(watch.param.clone(), key.to_owned())], watch.in_order)
     };
-    let started = instance.and_then(|instance| job.start(state, context, instance, "watch"));
+    let started = instance.and_then(|instance| job.start(state, context, instance, &Actor::Watch));
 
     let triggers = state.triggers_mut(&job.id);
     let id = format!("{key:.300}");

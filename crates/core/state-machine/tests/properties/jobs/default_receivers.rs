@@ -2,13 +2,14 @@
 
 use model::definition::AlertKind::{self, Failed, Missed};
 use model::definition::{Alert, AlertTarget, Overlap};
-use model::{JobDefinition, Source, TaskState, level};
+use model::{JobDefinition, Source, TaskState, Trigger, level};
 use proto::job::{NotStarted, not_started, outcome::Ending};
 use proto::record::{self, command::Kind};
 use state_machine::jobs::JobHealth;
 use state_machine::{Answer, Refusal};
 
 use super::support::*;
+use crate::graphs::execute;
 use crate::steps::report;
 use crate::world::{World, rendered, restored};
 
@@ -247,4 +248,33 @@ fn two_replaced_runs_in_a_row_are_a_failure() {
         world.tick([5]);
         assert_eq!(waiting(&world), [format!("{receiver} failed 4")]);
     }
+}
+
+#[test]
+fn it_hears_of_each_approval_that_neither_a_person_nor_the_job_knows_of() {
+    let mut definition = overlapping(Overlap::Allow);
+    definition.job.tasks[0].graph.approval = Some("private".into());
+    let mut world = with_default(&definition);
+    // The checks of the world do not know graphs.
+    let tick = |world: &mut World, second: u64| {
+        let proposal = world.proposal(second * 1_000, vec![due(second, Trigger::Schedule)]);
+        execute(&mut world.state, proposal);
+    };
+    tick(&mut world, 1);
+    tick(&mut world, 2);
+    assert_eq!(
+        world.state.webhooks().after(0).next().unwrap().summary,
+        "run 1 waits for an approval"
+    );
+
+    let mut by_hand = definition.job.clone();
+    by_hand.actor = "user:ann".into();
+    by_hand.source = Some(Box::new(Source { version: 1, ..Source::default() }));
+    let job = proto::encode_job(&by_hand);
+    execute(&mut world.state, Kind::SubmitJob(record::SubmitJob { job, ..Default::default() }));
+
+    definition.job.alerts = vec![to(AlertKind::Approval, "ann")];
+    execute(&mut world.state, apply(&definition));
+    tick(&mut world, 3);
+    assert_eq!(waiting(&world), ["ops approval 1", "ops approval 2", "ann approval 4"]);
 }
