@@ -6,6 +6,7 @@ use proto::record::Delivery;
 use super::{Hash, Job};
 use crate::answer::{Answer, Refusal};
 use crate::context::Context;
+use crate::scheduling;
 use crate::state::State;
 
 /// How long a delivery is known, in milliseconds, and how many are of one job.
@@ -54,6 +55,16 @@ pub(super) fn apply(
 
     event.at_ms = context.now_ms;
     state.triggers_mut(&job.id).note(event.clone());
+
+    // Whoever has paused the webhook knows that deliveries are lost.
+    let is_lost = matches!(event.outcome.as_str(), "refused" | "unavailable");
+    if is_lost && state.triggers_mut(&job.id).paused.is_none() && context.level >= level::JOB_HEALTH
+    {
+        let outline = "a delivery to the webhook has started no run".to_owned();
+        let summary = format!("{outline}: {}", event.detail);
+        scheduling::job_failed(state, context, &job.version, &job.definition, summary);
+        scheduling::default_receivers::job_failed(state, context, &job.definition, outline);
+    }
     Ok(Answer::Delivered(Box::new(event)))
 }
 

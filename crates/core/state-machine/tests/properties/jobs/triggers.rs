@@ -1,12 +1,14 @@
 //! Which deliveries to a webhook start a run, and when it is the turn of that run.
 
-use model::definition::IncomingWebhook;
+use model::definition::{AlertKind, IncomingWebhook};
 use model::{JobDefinition, RunId, TaskSpec, level};
 use proto::job::TriggerEvent;
 use proto::record::{ChangeTriggers, Delivery, change_triggers, command::Kind};
 use state_machine::Answer;
 
-use super::support::{FAILURE, SUCCESS, apply, cancel, job};
+use super::default_receivers::set_default;
+use super::support::{FAILURE, SUCCESS, apply, apply_with, cancel, job, webhook};
+use crate::steps::{create_token, revoke_token};
 use crate::world::World;
 
 fn with_webhook(name: &str, in_order: bool) -> JobDefinition {
@@ -110,4 +112,41 @@ fn bodies_tell_deliveries_apart_and_those_from_before_the_upgrade_stay_known() {
     assert_eq!([10, 11].map(|body| send(level::TRIGGERS, 1, body)), [1, 1]);
     assert_eq!(send(level::DELIVERY_BODIES, 1, 10), 1);
     assert_eq!([20, 21, 20].map(|body| send(level::DELIVERY_BODIES, 2, body)), [2, 3, 2]);
+}
+
+/// The summaries of the messages that wait.
+fn summaries(world: &World) -> Vec<&str> {
+    world.state.webhooks().after(0).map(|one| one.summary.as_str()).collect()
+}
+
+#[test]
+fn a_refused_delivery_is_a_failure_of_its_job() {
+    let mut definition = with_webhook("deploy", false);
+    definition.job.alerts = vec![webhook(AlertKind::Failed)];
+    let mut world = World::with_job(&definition);
+    for (level, outcome) in [
+        (level::JOB_HEALTH - 1, "refused"),
+        (level::HIGHEST, "ignored"),
+        (level::HIGHEST, "refused"),
+    ] {
+        let event = TriggerEvent {
+            outcome: outcome.into(),
+            detail: "no date".into(),
+            ..Default::default()
+        };
+        let sent = Delivery { event: Some(event), ..delivery(1) };
+        world.apply_at(level, deliver("deploy", sent), (1, 1));
+    }
+    assert_eq!(summaries(&world), ["a delivery to the webhook has started no run: no date"]);
+}
+
+#[test]
+fn default_receivers_hear_of_a_delivery_that_lacks_the_rights() {
+    let mut world = World::with_node();
+    world.accept(set_default("ops", true));
+    world.accept(create_token(0, 0));
+    world.accept(apply_with("t0", &with_webhook("deploy", false)));
+    world.accept(revoke_token(0));
+    world.accept(deliver("deploy", delivery(1)));
+    assert_eq!(summaries(&world), ["a delivery to the webhook has started no run"]);
 }
