@@ -1,13 +1,14 @@
 //! Raises the alerts of a schedule, and remembers those that have not reached their receivers.
 
 use model::definition::{AlertKind, AlertTarget};
-use model::{Moment, RunId, Trigger};
+use model::{Moment, RunId, Source, TickResult, Trigger, level};
 use proto::record::{Undelivered, Webhook};
 
 use super::Scheduler;
 use super::dispatch::Outgoing;
 use crate::event::{Event, RaisedAlert};
 use crate::jobs::PendingTick;
+use crate::run::Run;
 
 impl Scheduler<'_> {
     /// Raises an alert that something has gone wrong, or is right again.
@@ -47,6 +48,43 @@ impl Scheduler<'_> {
         let mut others = self.receivers(AlertKind::Failed);
         others.retain(|one| told.iter().all(|other| other.receiver() != one.receiver()));
         self.send(others, AlertKind::Missed, tick, None, summary);
+    }
+
+    /// Whether a tick has failed, or has not run although the schedule existed.
+    pub(super) fn needs_repair(&self, tick_ms: u64) -> bool {
+        match self.result_of_tick(tick_ms) {
+            Some(TickResult::Failed | TickResult::Canceled) => true,
+            Some(TickResult::Missed | TickResult::Skipped) => {
+                tick_ms > self.schedule.first_applied_ms
+            }
+            _ => false,
+        }
+    }
+
+    /// Starts the jobs that follow the success of a tick, if this rerun or backfill has brought that about.
+    /// The run starts those itself that are among its own alerts.
+    pub(super) fn start_jobs_if_repaired(&mut self, run: RunId, last: &Run, source: &Source) {
+        let result = self.result_of_tick(source.tick_ms);
+        let is_repaired = matches!(result, Some(TickResult::Succeeded | TickResult::Stale));
+        if !is_repaired || self.context.level < level::ALERTS_OF_DAYS {
+            return;
+        }
+
+        let kind = AlertKind::Succeeded;
+        let mut jobs = self.receivers(kind);
+        jobs.retain(|target| {
+            matches!(target, AlertTarget::Job(_))
+                && !last.spec.alerts.iter().any(|own| own.on == kind && own.target == *target)
+        });
+        let tick = Moment { at_ms: source.tick_ms, offset_s: source.offset_s };
+        self.send(jobs, kind, tick, Some(run), format!("run {run} succeeded"));
+    }
+
+    fn result_of_tick(&self, tick_ms: u64) -> Option<TickResult> {
+        let states = self.schedule.states.as_ref()?;
+        let results =
+            if states.is_manual(tick_ms) { &states.manual_results } else { &states.results };
+        results.result(tick_ms)
     }
 
     fn receivers(&self, kind: AlertKind) -> Vec<AlertTarget> {

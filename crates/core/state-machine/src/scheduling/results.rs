@@ -94,7 +94,14 @@ fn tell_schedule(state: &mut State, context: &mut Context, run: RunId, last: &Ru
         None => position_with_run(job, run, source),
     });
     position.is_some_and(|position| {
-        Scheduler::with(state, context, &id, position, |scheduler| scheduler.run_ended(run, last))
+        Scheduler::with(state, context, &id, position, |scheduler| {
+            let needed_repair = scheduler.needs_repair(source.tick_ms);
+            let is_tick = scheduler.run_ended(run, last);
+            if needed_repair && !is_tick {
+                scheduler.start_jobs_if_repaired(run, last, source);
+            }
+            is_tick
+        })
     })
 }
 

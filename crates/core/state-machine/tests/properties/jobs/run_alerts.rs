@@ -142,3 +142,25 @@ fn oauth_for_mail_needs_its_level_and_survives_a_snapshot() {
     world.accept(set);
     assert_eq!(restored(&world.state, 100).alerts().mail_server(), Some(&server));
 }
+
+#[test]
+fn the_repair_of_a_tick_starts_the_next_job_once() {
+    let of_ticks = nightly(|schedule| {
+        schedule.alerts = vec![alert(Succeeded, "job:next"), alert(Succeeded, "ops")];
+    });
+    let of_all = with_alerts(nightly(|_| {}), &[(Succeeded, "job:next")]);
+    for (definition, after_repeat) in [(of_ticks, &[3][..]), (of_all, &[3, 5])] {
+        let mut world = World::with_job(&definition);
+        world.accept(apply(&job("next")));
+        world.tick([1]);
+        world.end(1, FAILURE);
+        world.accept(backfill([1]));
+        world.end(2, SUCCESS);
+        assert_eq!(world.live_runs(), [3]);
+        assert_eq!(waiting(&world), [""; 0]);
+
+        world.accept(backfill([1]));
+        world.end(4, SUCCESS);
+        assert_eq!(world.live_runs(), after_repeat);
+    }
+}
