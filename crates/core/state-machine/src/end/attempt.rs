@@ -280,7 +280,8 @@ fn notify_dependents(state: &mut State, context: &mut Context, id: RunId, last: 
         Some((run, key, parent_run.graph.as_ref()?.children.all().get(&key)?.clone()))
     });
     if let Some((parent, key, child)) = child {
-        state.set_child(parent, key, Child { state: Some(final_state), ..child });
+        let failed_below = last.failed_below(context.level);
+        state.set_child(parent, key, Child { state: Some(final_state), failed_below, ..child });
         context.unsettled.insert(parent);
     }
 }

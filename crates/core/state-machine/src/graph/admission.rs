@@ -78,6 +78,7 @@ fn child(spec: &JobSpec, parent: Parent, digest: &[u8]) -> Child {
         digest: digest.into(),
         state: None,
         is_in_checkpoint: false,
+        failed_below: None,
     }
 }
 

@@ -1,5 +1,6 @@
 //! The runs that the tasks of a run have submitted.
 
+use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
@@ -22,6 +23,8 @@ pub struct Child {
     pub state: Option<TaskState>,
     /// Its parent has written a checkpoint since, so all later attempts know of it.
     pub is_in_checkpoint: bool,
+    /// A run below it that has failed although it has succeeded itself.
+    pub failed_below: Option<RunId>,
 }
 
 impl Child {
@@ -66,6 +69,24 @@ impl Children {
         ordinals: RangeInclusive<u32>,
     ) -> impl Iterator<Item = (RunId, &Child)> {
         self.live.range(keys(task, ordinals)).map(|key| (key.2, &self.all[key]))
+    }
+
+    /// The runs that have failed, among the children or below them, each with the task that it hangs below.
+    /// A child does not count if a later attempt has submitted it again.
+    pub(super) fn failed(&self) -> Vec<(TaskPosition, RunId)> {
+        let mut failed: BTreeMap<_, (u32, RunId)> = BTreeMap::new();
+        for (&(task, ordinal, run), child) in &self.all {
+            let job = (task, ordinal, &child.name, &child.digest);
+            if failed.get(&job).is_some_and(|(attempt, _)| *attempt < child.attempt) {
+                failed.remove(&job);
+            }
+            let has_failed = child.state.is_some_and(TaskState::is_failure);
+            let culprit = if has_failed { Some(run) } else { child.failed_below };
+            if let Some(run) = culprit {
+                failed.entry(job).or_insert((child.attempt, run));
+            }
+        }
+        failed.into_iter().map(|((task, ..), (_, run))| (task, run)).collect()
     }
 
     pub(crate) fn set(&mut self, key: ChildKey, child: Child) {
@@ -115,6 +136,7 @@ impl Children {
             digest: child.digest.to_vec(),
             state: child.state.map(|state| state.to_string()).unwrap_or_default(),
             is_in_checkpoint: child.is_in_checkpoint,
+            failed_below: child.failed_below.map_or(0, |run| run.0),
         };
         self.all.iter().map(message).collect()
     }
@@ -133,6 +155,7 @@ impl FromIterator<proto::record::Child> for Children {
                 digest,
                 state,
                 is_in_checkpoint,
+                failed_below,
             } = message;
             let child = Child {
                 attempt,
@@ -140,6 +163,7 @@ impl FromIterator<proto::record::Child> for Children {
                 digest: digest.into(),
                 state: state.parse().ok(),
                 is_in_checkpoint,
+                failed_below: (failed_below > 0).then_some(RunId(failed_below)),
             };
             children.set((task, ordinal, RunId(run)), child);
         }

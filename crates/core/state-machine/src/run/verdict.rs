@@ -1,6 +1,6 @@
 //! The result of a run as a whole.
 
-use model::{TaskSpec, TaskState};
+use model::{RunId, TaskSpec, TaskState, level};
 
 use super::{Run, TaskRun};
 
@@ -56,6 +56,20 @@ impl Run {
             summary = format!("{summary}; {}", site.text);
         }
         Verdict { state: state.of_run(), exit_code, summary }
+    }
+
+    /// The first run below this one that has failed although this one has succeeded, in a batch of this level.
+    ///
+    /// The verdict leaves it out, because nobody can see whether a task has waited for it and handled that.
+    pub(crate) fn failed_below(&self, level: u32) -> Option<RunId> {
+        if level < level::JOB_HEALTH {
+            return None;
+        }
+        let failed = self.graph.as_ref()?.children.failed().into_iter();
+        let counted =
+            failed.filter(|(task, _)| !self.spec.tasks[*task as usize].graph.allow_failure);
+        let first = counted.map(|(_, run)| run).min()?;
+        (self.verdict().state == TaskState::Succeeded).then_some(first)
     }
 
     /// The final states of a task's elements, with allowed failures as successes. A cancel of the

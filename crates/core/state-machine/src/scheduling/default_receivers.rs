@@ -84,7 +84,8 @@ pub(super) fn run_ended(
         || job.schedules.iter().any(|schedule| schedule.failed.iter().any(is_open));
     let has_recovered = job.health.as_ref().is_some_and(|health| health.has_alerted())
         && !job.schedules.iter().any(|schedule| schedule.is_alerting)
-        && !(is_of_past_tick && has_failed_backfill());
+        && !(is_of_past_tick && has_failed_backfill())
+        && last.failed_below(context.level).is_none();
     if has_recovered {
         let definition = job.current().definition();
         let source = if is_tick { last.spec.source.as_deref() } else { None };
@@ -113,6 +114,19 @@ pub(super) fn approval_waits(state: &mut State, context: &Context, run: RunId, t
         && !definition.skips_default_receivers
     {
         send(state, context, &definition, message, 0);
+    }
+}
+
+/// Passes on that a run which is not that of a tick has succeeded, although one below it has failed.
+pub(super) fn child_failed(
+    state: &mut State,
+    context: &Context,
+    run: RunId,
+    job: &JobSpec,
+    outline: String,
+) {
+    if let Some((definition, message)) = untold(state, run, job, AlertKind::Failed, outline) {
+        alert(state, context, &definition, message);
     }
 }
 

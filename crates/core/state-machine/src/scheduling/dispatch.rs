@@ -62,7 +62,7 @@ pub(super) fn approval_waits(
     raise(state, context, run, &job, AlertKind::Approval, &summary);
 }
 
-fn raise(
+pub(super) fn raise(
     state: &mut State,
     context: &mut Context,
     run: RunId,

@@ -50,8 +50,18 @@ fn settle(state: &mut State, context: &mut Context) {
         if !is_tick && !last.spec.alerts.is_empty() {
             dispatch::run_ended(state, context, run, &last);
         }
+        if !is_tick && let Some(outline) = outline_of_failed_child(run, &last, context.level) {
+            dispatch::raise(state, context, run, &last.spec, AlertKind::Failed, &outline);
+            default_receivers::child_failed(state, context, run, &last.spec, outline);
+        }
         tell_job(state, context, run, &last, is_tick);
     }
+}
+
+/// What to say about a run that has succeeded although one below it has failed.
+fn outline_of_failed_child(run: RunId, last: &Run, level: u32) -> Option<String> {
+    let child = last.failed_below(level)?;
+    Some(format!("run {run} succeeded, but run {child} below it failed"))
 }
 
 /// Notes the end of a run in its registered job, if it has one.
@@ -280,7 +290,12 @@ impl Scheduler<'_> {
             }
             _ if pending.trigger == Trigger::Backfill => return false,
             Some((AlertKind::Succeeded, summary)) => {
-                self.succeeded(run, pending.tick);
+                if let Some(outline) = outline_of_failed_child(run, last, self.context.level) {
+                    self.schedule.failures = 0;
+                    self.raise_failed(pending.tick, run, outline);
+                } else {
+                    self.succeeded(run, pending.tick);
+                }
                 self.tell(AlertKind::Succeeded, pending.tick, Some(run), summary);
                 if last.has_printed {
                     let summary = format!("run {run} succeeded, and has written output");
@@ -352,9 +367,14 @@ impl Scheduler<'_> {
             let outline = format!(
                 "run {run} was replaced by a later tick before it ended, as {count} runs in a row were"
             );
-            self.raise(AlertKind::Failed, tick, Some(run), outline.clone());
-            self.tell_default_receivers(AlertKind::Failed, tick, Some(run), outline);
+            self.raise_failed(tick, run, outline);
         }
+    }
+
+    /// Raises `failed` in words that anybody may read.
+    fn raise_failed(&mut self, tick: Moment, run: RunId, outline: String) {
+        self.raise(AlertKind::Failed, tick, Some(run), outline.clone());
+        self.tell_default_receivers(AlertKind::Failed, tick, Some(run), outline);
     }
 
     fn failed(&mut self, run: RunId, last: &Run, tick: Moment, summary: &str) {

@@ -1,6 +1,7 @@
 //! Registered jobs, their schedules, named secrets and locks.
 
 mod alerts;
+mod children;
 mod deadlines;
 mod default_receivers;
 mod limits;

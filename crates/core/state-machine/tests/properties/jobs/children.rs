@@ -1,0 +1,86 @@
+//! Who hears of a child that has failed below a run that has succeeded.
+
+use model::definition::AlertKind;
+use model::{JobDefinition, Parent, RunId, Source, Trigger};
+use proto::record::{self, command::Kind};
+use state_machine::State;
+
+use super::default_receivers::set_default;
+use super::support::*;
+use crate::graphs::execute;
+use crate::steps::{node_id, place, report};
+use crate::world::{World, restored};
+
+fn with_children(mut definition: JobDefinition) -> JobDefinition {
+    definition.job.tasks[0].graph.children = true;
+    definition
+}
+
+/// Applies a command that creates a run, and places that.
+fn start(state: &mut State, kind: Kind) {
+    execute(state, kind);
+    let placing = place(state, 0, 0, 1, false, false).unwrap();
+    execute(state, placing);
+}
+
+fn submit(definition: &JobDefinition) -> Kind {
+    let job = proto::encode_job(&definition.job);
+    Kind::SubmitJob(record::SubmitJob { job, ..Default::default() })
+}
+
+fn start_child(state: &mut State, parent: u64) {
+    let run = state.run(RunId(parent)).unwrap();
+    let attempt = run.attempt(RunId(parent), 0, 0, 1);
+    let mut child = with_children(job(""));
+    child.job.graph.parent = Some(Parent { attempt, fence: run.tasks[0].live[&0].fence });
+    start(state, submit(&child));
+}
+
+fn end(state: &mut State, run: u64, how: u8) {
+    let assigned = &state.node(node_id(0)).unwrap().assigned;
+    let which = assigned.values().position(|at| at.run.0 == run).unwrap();
+    let ended = report(state, 0, which as u8, how, false).unwrap();
+    execute(state, ended);
+}
+
+/// Starts run 1 with a child and a grandchild, of which the last fails. Returns the kinds and summaries of all messages.
+fn after_failed_grandchild(definition: &JobDefinition, is_tick: bool) -> Vec<String> {
+    let mut world = World::with_job(definition);
+    world.accept(set_default("ops", true));
+    let mut by_hand = definition.clone();
+    by_hand.job.source = Some(Box::new(Source { version: 1, ..Source::default() }));
+    let first = if is_tick {
+        world.proposal(1_000, vec![due(1, Trigger::Schedule)])
+    } else {
+        submit(&by_hand)
+    };
+
+    let mut state = world.state;
+    start(&mut state, first);
+    start_child(&mut state, 1);
+    start_child(&mut state, 2);
+    end(&mut state, 3, FAILURE);
+    end(&mut state, 2, SUCCESS);
+    let mut state = restored(&state, 100);
+    end(&mut state, 1, SUCCESS);
+    state.webhooks().after(0).map(|one| format!("{}: {}", one.kind, one.summary)).collect()
+}
+
+#[test]
+fn a_failure_below_a_successful_run_is_told_once_unless_it_is_allowed() {
+    let silent = with_children(nightly(|_| {}));
+    let mut telling = silent.clone();
+    telling.job.alerts = vec![webhook(AlertKind::Failed)];
+    let mut allowing = silent.clone();
+    allowing.job.tasks[0].graph.allow_failure = true;
+
+    for is_tick in [true, false] {
+        for definition in [&silent, &telling] {
+            assert_eq!(
+                after_failed_grandchild(definition, is_tick),
+                ["failed: run 1 succeeded, but run 3 below it failed"]
+            );
+        }
+        assert_eq!(after_failed_grandchild(&allowing, is_tick), [""; 0]);
+    }
+}
