@@ -10,13 +10,15 @@ use crate::end;
 use crate::state::State;
 use crate::termination::{self, Termination};
 use crate::timers::{TaskTimer, Timer};
-use crate::{command, each_node, pending_timeout};
+use crate::{command, each_node, pending_timeout, scheduling};
 
 /// The maximum number of timers that one batch fires; the rest are left to the next batch.
 const TIMERS_MAX: usize = 1024;
 
 /// Fires all due timers, up to [`TIMERS_MAX`].
 pub(crate) fn due(state: &mut State, context: &mut Context) {
+    scheduling::default_receivers::send_held(state, context);
+
     let kept_until_ms = state.cluster_time.keeps_expired_until_ms;
     for _ in 0..TIMERS_MAX {
         let Some((timer, ordinals)) = state.timers.take_due(context.now_ms, kept_until_ms) else {

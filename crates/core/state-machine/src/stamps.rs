@@ -15,7 +15,8 @@ impl State {
     /// When the next timer fires, Unix milliseconds.
     pub fn next_timer_ms(&self) -> Option<u64> {
         let timer_ms = self.timers.next_timer_ms(self.cluster_time.keeps_expired_until_ms);
-        timer_ms.into_iter().chain(self.track_records.next_change_ms()).min()
+        let alert_ms = self.jobs.next_held_alert().map(|(at_ms, _)| *at_ms);
+        timer_ms.into_iter().chain(self.track_records.next_change_ms()).chain(alert_ms).min()
     }
 
     /// Whether what has expired is kept, because the time may be wrong.

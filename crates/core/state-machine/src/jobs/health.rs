@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use model::{RunId, TaskState};
-use proto::record::SnapshotJobHealth;
+use proto::record::{SnapshotJobHealth, Webhook};
 
 use crate::run::Run;
 
@@ -38,6 +38,8 @@ pub struct JobHealth {
     recovered_ms: Option<u64>,
     /// The number of alerts that were held back since their last message.
     unsent: u32,
+    /// The latest of those.
+    held: Option<Box<Webhook>>,
 }
 
 /// The end of a run.
@@ -122,13 +124,14 @@ impl JobHealth {
     ///
     /// The first alert after a recovery is always sent, so that the last message about a failing job
     /// never says that it works. It is the recoveries that are held back when a job flaps.
-    pub(crate) fn admit_alert(&mut self, now_ms: u64) -> Option<u32> {
+    pub(crate) fn admit_alert(&mut self, message: &Webhook, now_ms: u64) -> Option<u32> {
         if is_recent(self.alerted_ms, now_ms) {
             self.unsent = self.unsent.saturating_add(1);
+            self.held = Some(Box::new(message.clone()));
             return None;
         }
         self.alerted_ms = Some(now_ms);
-        Some(std::mem::take(&mut self.unsent))
+        Some(self.take_unsent())
     }
 
     /// The same for a recovery. One that is held back is sent with a later success.
@@ -138,7 +141,25 @@ impl JobHealth {
         }
         self.alerted_ms = None;
         self.recovered_ms = Some(now_ms);
-        Some(std::mem::take(&mut self.unsent))
+        Some(self.take_unsent())
+    }
+
+    /// When the latest alert that was held back is sent, unless another message comes first.
+    pub fn held_until_ms(&self) -> Option<u64> {
+        self.held.as_ref()?;
+        Some(self.alerted_ms?.saturating_add(QUIET_MS))
+    }
+
+    /// Takes that alert to be sent, with the number of those that were held back before it.
+    pub(crate) fn release_held(&mut self, now_ms: u64) -> Option<(Webhook, u32)> {
+        let message = self.held.take()?;
+        self.alerted_ms = Some(now_ms);
+        Some((*message, self.take_unsent().saturating_sub(1)))
+    }
+
+    fn take_unsent(&mut self) -> u32 {
+        self.held = None;
+        std::mem::take(&mut self.unsent)
     }
 
     pub(crate) fn to_message(&self) -> SnapshotJobHealth {
@@ -155,6 +176,7 @@ impl JobHealth {
             alerted_ms: self.alerted_ms,
             recovered_ms: self.recovered_ms,
             unsent: self.unsent,
+            held: self.held.as_deref().cloned(),
             aim_of_failures: self.aim_of_failures.clone(),
             failed_nodes: self.failed_nodes.iter().cloned().collect(),
         }
@@ -182,6 +204,7 @@ impl JobHealth {
             alerted_ms: item.alerted_ms,
             recovered_ms: item.recovered_ms,
             unsent: item.unsent,
+            held: item.held.map(Box::new),
             aim_of_failures: item.aim_of_failures,
             failed_nodes: item.failed_nodes.into_iter().collect(),
         })

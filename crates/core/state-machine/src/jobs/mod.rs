@@ -40,6 +40,8 @@ pub struct Jobs {
     by_id: OrdMap<JobId, Arc<RegisteredJob>>,
     /// When the leader has to look at each schedule next, and its position in its job.
     due: OrdSet<(u64, JobId, u32)>,
+    /// When each job sends the alert that it holds back.
+    held_alerts: OrdSet<(u64, JobId)>,
     /// For each job that is named in a `wait_for`, the jobs that name it.
     waiters: OrdMap<JobId, OrdSet<JobId>>,
     totals: Totals,
@@ -177,6 +179,10 @@ impl RegisteredJob {
         }
     }
 
+    fn held_alert(&self, id: &JobId) -> Option<(u64, JobId)> {
+        Some((self.health.as_ref()?.held_until_ms()?, id.clone()))
+    }
+
     fn due(&self, id: &JobId) -> impl Iterator<Item = (u64, JobId, u32)> {
         let schedules = self.schedules.iter().zip(0..);
         schedules
@@ -249,6 +255,7 @@ impl Jobs {
             self.unindex(&id, &before);
         }
         self.due.extend(job.due(&id));
+        self.held_alerts.extend(job.held_alert(&id));
         self.index_waits(&id, &job);
         let Totals { bytes, schedules, paused } = job.totals();
         self.totals.bytes += bytes;
@@ -275,7 +282,26 @@ impl Jobs {
         }
     }
 
-    /// The health of a job, to be changed.
+    /// The job that is the next to send an alert which it holds back, and when.
+    pub(crate) fn next_held_alert(&self) -> Option<&(u64, JobId)> {
+        self.held_alerts.get_min()
+    }
+
+    /// Changes what a job has sent to the default receivers, or holds back.
+    pub(crate) fn change_alerts<T>(
+        &mut self,
+        id: &JobId,
+        change: impl FnOnce(&mut JobHealth) -> Option<T>,
+    ) -> Option<T> {
+        if let Some(entry) = self.by_id.get(id)?.held_alert(id) {
+            self.held_alerts.remove(&entry);
+        }
+        let result = change(self.health_mut(id)?);
+        self.held_alerts.extend(self.by_id.get(id)?.held_alert(id));
+        result
+    }
+
+    /// The health of a job, to note the end of a run.
     pub(crate) fn health_mut(&mut self, id: &JobId) -> Option<&mut JobHealth> {
         Some(Arc::make_mut(self.by_id.get_mut(id)?).health.get_or_insert_default())
     }
@@ -288,6 +314,9 @@ impl Jobs {
 
     fn unindex(&mut self, id: &JobId, job: &RegisteredJob) {
         self.unindex_waits(id, job);
+        if let Some(entry) = job.held_alert(id) {
+            self.held_alerts.remove(&entry);
+        }
         for entry in job.due(id) {
             self.due.remove(&entry);
         }

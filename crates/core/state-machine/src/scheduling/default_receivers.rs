@@ -13,9 +13,12 @@ use proto::record::Webhook;
 use super::Scheduler;
 use super::dispatch::{alert_of_end, enqueue};
 use crate::context::Context;
-use crate::jobs::FailedTick;
+use crate::jobs::{FailedTick, JobHealth};
 use crate::run::Run;
 use crate::state::State;
+
+/// How many jobs send their held alert in one batch; the rest are left to the next.
+const HELD_PER_BATCH_MAX: usize = 1_024;
 
 impl Scheduler<'_> {
     /// Passes on an alert of the schedule, unless that sends messages of this kind itself.
@@ -209,15 +212,31 @@ fn alert(state: &mut State, context: &Context, definition: &JobDefinition, messa
     if state.alerts.for_jobs.is_empty() || definition.skips_default_receivers {
         return;
     }
-    let Some(health) = state.jobs.health_mut(&definition.id()) else { return };
-    if let Some(unsent) = health.admit_alert(context.now_ms) {
+    let admit = |health: &mut JobHealth| health.admit_alert(&message, context.now_ms);
+    if let Some(unsent) = state.jobs.change_alerts(&definition.id(), admit) {
         send(state, context, definition, message, unsent);
     }
 }
 
+/// Sends the alerts that were held back, and whose hour has ended.
+pub(crate) fn send_held(state: &mut State, context: &Context) {
+    for _ in 0..HELD_PER_BATCH_MAX {
+        let due = state.jobs.next_held_alert().filter(|(at_ms, _)| *at_ms <= context.now_ms);
+        let Some((_, id)) = due.cloned() else { return };
+        let held = state.jobs.change_alerts(&id, |health| health.release_held(context.now_ms));
+        let definition = state.jobs.get(&id).map(|job| job.current().definition());
+        if let Some((mut message, unsent)) = held
+            && let Some(definition) = definition.filter(|of| !of.skips_default_receivers)
+        {
+            message.summary += " (delayed by the hourly limit)";
+            send(state, context, &definition, message, unsent);
+        }
+    }
+}
+
 fn recover(state: &mut State, context: &Context, definition: &JobDefinition, message: Webhook) {
-    let Some(health) = state.jobs.health_mut(&definition.id()) else { return };
-    let Some(unsent) = health.admit_recovery(context.now_ms) else { return };
+    let admit = |health: &mut JobHealth| health.admit_recovery(context.now_ms);
+    let Some(unsent) = state.jobs.change_alerts(&definition.id(), admit) else { return };
 
     let is_told = definition.alerts().any(|(_, alert)| alert.is_message_for(AlertKind::Recovered));
     if !is_told && !definition.skips_default_receivers {

@@ -134,7 +134,9 @@ pub(crate) fn check(state: &State) {
         }
         _ => timer.at_ms(),
     };
-    let next_timer_ms = all.map(|(timer, _)| fires_ms(timer)).chain(ends_of_pauses(state)).min();
+    let alerts = state.jobs().iter().filter_map(|(_, job)| job.health.as_ref()?.held_until_ms());
+    let next_timer_ms =
+        all.map(|(timer, _)| fires_ms(timer)).chain(ends_of_pauses(state)).chain(alerts).min();
     assert_eq!(state.next_timer_ms(), next_timer_ms);
     let of_tasks = state.timers().iter().filter(|(timer, _)| matches!(timer, Timer::Task { .. }));
     let kept: Timers = of_tasks.map(|(timer, of)| (timer.clone(), of.iter().collect())).collect();

@@ -116,10 +116,17 @@ fn a_job_that_keeps_failing_sends_one_message_an_hour() {
     (0..20).for_each(|_| run_tick(&mut world, FAILURE));
     assert_eq!(waiting(&world), ["ops failed 1"]);
 
-    world.time_ms += HOUR_MS;
+    world.state = restored(&world.state, 100);
+    world.time_ms = world.state.next_timer_ms().unwrap();
+    world.accept(Kind::AdvanceTime(record::AdvanceTime::default()));
+    assert_eq!(
+        world.state.webhooks().after(1).next().unwrap().summary,
+        "run 20 failed: exit code 1 (delayed by the hourly limit); alerts held back since the last message: 18"
+    );
+    assert_eq!(world.state.next_timer_ms(), None);
+
     run_tick(&mut world, FAILURE);
-    let summary = &world.state.webhooks().after(1).next().unwrap().summary;
-    assert_eq!(summary, "run 21 failed: exit code 1; alerts held back since the last message: 19");
+    assert_eq!(waiting(&world), ["ops failed 1", "ops failed 20"]);
 }
 
 #[test]
@@ -133,7 +140,7 @@ fn a_job_that_flaps_sends_few_messages_and_never_ends_on_a_false_recovery() {
 
     world.time_ms += HOUR_MS;
     run_tick(&mut world, SUCCESS);
-    assert_eq!(waiting(&world)[3..], ["ops recovered 21"]);
+    assert_eq!(waiting(&world)[3..], ["ops failed 19", "ops recovered 21"]);
 }
 
 #[test]
