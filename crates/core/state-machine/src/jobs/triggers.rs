@@ -5,7 +5,7 @@ use std::sync::Arc;
 use imbl::{OrdMap, OrdSet, Vector};
 use model::{Cause, RunId};
 use proto::job::TriggerEvent;
-use proto::record::WatchState;
+use proto::record::{FailedKey, WatchState};
 use sha2::{Digest, Sha256};
 
 /// What stands for a key or a delivery.
@@ -32,10 +32,12 @@ pub struct Triggers {
     /// The same for deliveries, and those by their time.
     pub(crate) deliveries: OrdMap<Hash, RunId>,
     pub(crate) by_age: Vector<(u64, Hash)>,
+    /// The latest keys whose runs have failed, and for which none has succeeded since, oldest first.
+    pub failed_keys: Vec<FailedKey>,
 }
 
 impl Triggers {
-    /// How many events are kept.
+    /// How many events are kept, and how many failed keys.
     pub(crate) const EVENTS_MAX: usize = 100;
 
     /// When the next look is due, Unix milliseconds; `None` during one, in a pause, and without a watch.
@@ -43,6 +45,14 @@ impl Triggers {
         let WatchState { every_ms, run, ended_ms, .. } = self.watch;
         (every_ms > 0 && run == 0 && self.paused.is_none())
             .then(|| ended_ms.saturating_add(every_ms))
+    }
+
+    /// Notes that the run which the watch has started for a key has failed.
+    pub(crate) fn note_failed_key(&mut self, key: Hash, run: RunId) {
+        if self.failed_keys.len() >= Triggers::EVENTS_MAX {
+            self.failed_keys.remove(0);
+        }
+        self.failed_keys.push(FailedKey { key: key.to_vec(), run: run.0 });
     }
 
     pub(crate) fn note(&mut self, event: TriggerEvent) {

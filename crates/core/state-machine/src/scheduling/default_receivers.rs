@@ -10,8 +10,8 @@ use model::{
 };
 use proto::record::Webhook;
 
-use super::Scheduler;
 use super::dispatch::{alert_of_end, enqueue};
+use super::{Scheduler, failed_keys};
 use crate::context::Context;
 use crate::jobs::{FailedTick, JobHealth};
 use crate::run::Run;
@@ -95,7 +95,7 @@ pub(super) fn run_ended(
         let message = Webhook {
             schedule: source.map(|source| source.schedule.clone()).unwrap_or_default(),
             kind: AlertKind::Recovered.to_string(),
-            summary: format!("run {run} succeeded"),
+            summary: format!("run {run} succeeded{}", failed_keys::remark(state, id)),
             ..message
         };
         recover(state, context, &definition, message);

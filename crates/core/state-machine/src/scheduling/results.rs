@@ -9,7 +9,7 @@ use model::{
 };
 use proto::record::Rerun;
 
-use super::{Scheduler, default_receivers, dispatch, waits};
+use super::{Scheduler, default_receivers, dispatch, failed_keys, waits};
 use crate::context::Context;
 use crate::event::Event;
 use crate::jobs::{RegisteredJob, Schedule, Succession};
@@ -70,6 +70,7 @@ fn tell_job(state: &mut State, context: &Context, run: RunId, last: &Run, is_tic
         return;
     }
     let id = JobId::new(&last.spec.namespace, &last.spec.name);
+    failed_keys::run_ended(state, &id, run, last);
     let has_schedules = state.jobs.get(&id).is_some_and(|job| !job.schedules.is_empty());
     let Some(before) = state.jobs.health_mut(&id).cloned() else { return };
     let has_succeeded = last.verdict().state == model::TaskState::Succeeded;

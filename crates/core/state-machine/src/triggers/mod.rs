@@ -102,6 +102,7 @@ fn control(
             Action::ResumeTriggers
         }
         Verb::Forget => {
+            triggers.failed_keys.clear();
             triggers.watch.forget_from_ms = context.now_ms;
             triggers.watch.ended_ms = 0;
             Action::ForgetKeys

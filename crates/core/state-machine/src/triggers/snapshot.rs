@@ -30,6 +30,7 @@ fn of_job<'a>(
         watch: Some(triggers.watch.clone()),
         paused: triggers.paused.clone().map(Into::into),
         events: triggers.events.iter().map(|event| (**event).clone()).collect(),
+        failed_keys: triggers.failed_keys.clone(),
         ..empty()
     };
     let mut keys = triggers.keys.iter();
@@ -56,6 +57,7 @@ pub(crate) fn add(state: &mut State, item: SnapshotTriggers) -> Result<(), Strin
     let triggers = state.triggers_mut(&id.ok_or("triggers belong to no job")?);
     if let Some(watch) = item.watch {
         triggers.watch = watch;
+        triggers.failed_keys = item.failed_keys;
         triggers.paused = item.paused.map(Into::into);
         triggers.events = item.events.into_iter().map(Arc::new).collect();
     }

@@ -169,7 +169,12 @@ fn problems(status: &TriggerStatus) -> Option<String> {
 }
 
 fn result(event: &TriggerEvent) -> String {
-    event.run.map_or_else(|| printable(&event.detail).to_string(), |run| format!("run {run}"))
+    let detail = printable(&event.detail).to_string();
+    match event.run {
+        Some(run) if detail.is_empty() => format!("run {run}"),
+        Some(run) => format!("run {run} {detail}"),
+        None => detail,
+    }
 }
 
 fn list(all: &[TriggerStatus]) -> Result<(), Failure> {

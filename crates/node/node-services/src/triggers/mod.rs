@@ -173,6 +173,12 @@ fn status(view: &View, found: &FoundJob, events_max: usize) -> Option<TriggerSta
 
     let triggers = view.state.triggers().get(id)?;
     let watch = &triggers.watch;
+    let with_failure = |mut event: TriggerEvent| {
+        if triggers.failed_keys.iter().any(|failed| Some(failed.run) == event.run) {
+            "failed, and needs a rerun".clone_into(&mut event.detail);
+        }
+        event
+    };
     Some(TriggerStatus {
         job: id.to_string(),
         owner: found.job.owner.to_string(),
@@ -191,7 +197,7 @@ fn status(view: &View, found: &FoundJob, events_max: usize) -> Option<TriggerSta
             .iter()
             .rev()
             .take(events_max)
-            .map(|event| (**event).clone())
+            .map(|event| with_failure((**event).clone()))
             .collect(),
         missed_deliveries: missed_deliveries(triggers).count() as u32,
     })

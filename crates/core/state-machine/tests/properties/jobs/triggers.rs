@@ -1,15 +1,15 @@
 //! Which deliveries to a webhook start a run, and when it is the turn of that run.
 
-use model::definition::{AlertKind, IncomingWebhook};
-use model::{JobDefinition, RunId, TaskSpec, level};
+use model::definition::{AlertKind, IncomingWebhook, ParamSpec, ParamType, Watch};
+use model::{JobDefinition, JobSpec, RunId, TaskSpec, level};
 use proto::job::TriggerEvent;
-use proto::record::{ChangeTriggers, Delivery, change_triggers, command::Kind};
+use proto::record::{ChangeTriggers, Delivery, Look, SubmitJob, change_triggers, command::Kind};
 use state_machine::Answer;
 
 use super::default_receivers::set_default;
 use super::support::{FAILURE, SUCCESS, apply, apply_with, cancel, job, webhook};
 use crate::steps::{create_token, revoke_token};
-use crate::world::World;
+use crate::world::{World, restored};
 
 fn with_webhook(name: &str, in_order: bool) -> JobDefinition {
     let webhook = IncomingWebhook { in_order, ..IncomingWebhook::default() };
@@ -149,4 +149,57 @@ fn default_receivers_hear_of_a_delivery_that_lacks_the_rights() {
     world.accept(revoke_token(0));
     world.accept(deliver("deploy", delivery(1)));
     assert_eq!(summaries(&world), ["a delivery to the webhook has started no run"]);
+}
+
+/// The job `load`, whose watch has started the runs 2 to 4 for three keys.
+fn after_three_keys() -> World {
+    let mut definition = job("load");
+    let list = TaskSpec { name: "list".into(), ..TaskSpec::new(vec!["ls".into()]) };
+    definition.job.tasks.push(list);
+    definition.params = vec![ParamSpec {
+        name: "file".into(),
+        kind: ParamType::String,
+        default: None,
+        choices: Vec::new(),
+        description: String::new(),
+    }];
+    definition.watch = Some(Box::new(Watch {
+        task: "list".into(),
+        param: "file".into(),
+        every_ms: 1_000,
+        alert_after_failures: 3,
+        ..Watch::default()
+    }));
+
+    let mut world = World::with_job(&definition);
+    world.accept(set_default("ops", true));
+    world.time_ms += 1_000;
+    let keys = ["a", "b", "c"].map(str::to_owned).to_vec();
+    let look = Look { run: 1, keys, is_last: true, ..Look::default() };
+    for kind in [change_triggers::Kind::StartLook(true), change_triggers::Kind::Look(look)] {
+        let change = ChangeTriggers { job: "load".into(), kind: Some(kind), offset_s: 0 };
+        world.accept(Kind::ChangeTriggers(Box::new(change)));
+    }
+    world
+}
+
+#[test]
+fn a_recovery_names_the_keys_that_have_failed_until_they_are_repaired() {
+    let mut world = after_three_keys();
+    let again = JobSpec {
+        actor: "user:ann".into(),
+        ..JobSpec::clone(&world.state.run(RunId(2)).unwrap().spec)
+    };
+    world.end(2, FAILURE);
+    world.end(3, FAILURE);
+    world.state = restored(&world.state, 100);
+    world.end(4, SUCCESS);
+    let expected = "run 4 succeeded, but the failed runs of other keys still need a rerun: 2, 3;";
+    assert!(summaries(&world)[1].starts_with(expected), "{:?}", summaries(&world));
+
+    let job = proto::encode_job(&again);
+    world.accept(Kind::SubmitJob(SubmitJob { job, ..SubmitJob::default() }));
+    world.end(5, SUCCESS);
+    let triggers = world.state.triggers().values().next().unwrap();
+    assert!(triggers.failed_keys.iter().map(|failed| failed.run).eq([3]));
 }
