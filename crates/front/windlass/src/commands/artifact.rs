@@ -1,13 +1,14 @@
 //! `windlass artifact`: lists and downloads the files that tasks have left.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use client::{Client, Target};
 use model::text::size;
 use proto::api::ElementArtifacts;
 
 use crate::failure::Failure;
-use crate::fetch::{self, Destination, InPlace};
+use crate::fetch::{self, Download, InPlace};
 use crate::show::out;
 use crate::show::table::{Align, Table};
 use crate::transfer;
@@ -42,13 +43,14 @@ enum Command {
     ///
     /// With several tasks, each gets a directory named after the task. With several elements of an array, each gets a
     /// directory named after its index, except with `--each-file` or a placeholder in the name of each artifact.
+    /// Without `--to` and `--by-index`, a `--get PATH=HERE` that the run was given on this machine applies.
     Get {
         /// A run, or some of its elements
         #[arg(value_name = "ID", add = clap_complete::ArgValueCandidates::new(crate::complete::runs))]
         id: String,
-        /// Write the artifacts to DIR
-        #[arg(long, value_name = "DIR", default_value = ".")]
-        to: PathBuf,
+        /// Write the artifacts to DIR instead of the current directory
+        #[arg(long, value_name = "DIR")]
+        to: Option<PathBuf>,
         /// Give each element of an array a directory in any case
         #[arg(long)]
         by_index: bool,
@@ -79,7 +81,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
             );
         }
         Command::Get { to, by_index, .. } => {
-            get(&mut client, id, listed.elements, to, *by_index).await?
+            get(&mut client, id, listed.elements, to.as_deref(), *by_index).await?
         }
     }
 
@@ -95,22 +97,25 @@ async fn get(
     client: &mut Client,
     id: &str,
     mut elements: Vec<ElementArtifacts>,
-    to: &Path,
+    to: Option<&Path>,
     by_index: bool,
 ) -> Result<(), Failure> {
+    let download = Arc::new(Download::here(client, id).await?);
+    let renames = download.renames() && to.is_none() && !by_index;
+    let to = to.unwrap_or(Path::new("."));
     let has_several_tasks = elements.iter().any(|element| element.task != elements[0].task);
     let has_several = elements.len() > 1;
     for element in &mut elements {
-        element.is_in_place &= has_several && !by_index;
+        element.is_in_place &= renames || (has_several && !by_index);
     }
     let is_any_dropped = InPlace::drop_unsuccessful(&mut elements);
-    let originals = Destination::of_run(client, id).await.map(|known| known.originals);
-    let originals = originals.unwrap_or_default();
 
-    let in_place = InPlace::default();
-    let written = in_place.clone();
+    let shared = download.clone();
     let top = to.to_owned();
     let place = move |element: &ElementArtifacts, tree: files::Tree| {
+        if renames {
+            return shared.place(element, &tree);
+        }
         let mut dir = top.clone();
         if has_several_tasks {
             // The task's name comes from the node, and must not lead out of the directory.
@@ -119,21 +124,15 @@ async fn get(
         if !element.is_in_place && (has_several || by_index) {
             dir.extend(element.index.map(|index| index.to_string()));
         }
-        let mut tree = tree.without_originals(&dir, &originals)?;
-        if element.is_in_place {
-            tree = written.claim(&element.id, &dir, tree)?;
-        }
+        let tree = shared.admit(element, &dir, tree)?;
         Ok(vec![(dir, tree)])
     };
     let (files, bytes) = transfer::download_all(client, &elements, place).await?;
-    in_place.finish(id)?;
+    download.finish(id)?;
 
-    out::line(format!(
-        "{}, {}, written to `{}`",
-        fetch::count_files(files),
-        size(bytes),
-        to.display()
-    ))?;
+    let whither =
+        if renames { "where `--get` said".to_owned() } else { format!("to `{}`", to.display()) };
+    out::line(format!("{}, {}, written {whither}", fetch::count_files(files), size(bytes)))?;
     if is_any_dropped {
         return Err(Failure::new(format!("not all files of `{id}` were fetched"))
             .hint("`--by-index` also fetches those of the elements that have not succeeded"));

@@ -4,7 +4,7 @@ use std::collections::{HashMap, HashSet};
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Mutex, PoisonError};
 
 use files::{Entry, Error, Tree};
 use proto::api::ElementArtifacts;
@@ -13,8 +13,8 @@ use crate::failure::Failure;
 use crate::show::out;
 
 /// The files that have been written.
-#[derive(Clone, Default)]
-pub(crate) struct InPlace(Arc<Mutex<Written>>);
+#[derive(Default)]
+pub(crate) struct InPlace(Mutex<Written>);
 
 #[derive(Default)]
 struct Written {

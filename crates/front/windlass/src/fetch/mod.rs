@@ -1,20 +1,21 @@
 //! Brings the files of a run that has ended to where `--get` wants them, or says how to get them.
 
+mod download;
 mod get;
 mod in_place;
 mod record;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use client::Client;
 use client::retry::Retry;
+pub(crate) use download::Download;
 use files::Original;
 pub(crate) use get::Get;
-use get::Layout;
 pub(crate) use in_place::InPlace;
-use model::JobSpec;
-use model::job::sweep::{Values, may_name};
+use model::job::sweep::may_name;
 use model::text::size;
 use proto::api::{ElementArtifacts, GetRunRequest, GetRunResponse, RunSummary};
 use serde::{Deserialize, Serialize};
@@ -33,7 +34,7 @@ pub(crate) struct Destination {
     /// inherits, which the user may have edited since.
     fetched_before_ms: u64,
     /// The fingerprints of the uploaded files that may come back.
-    pub(crate) originals: BTreeSet<u64>,
+    originals: BTreeSet<u64>,
 }
 
 impl Destination {
@@ -79,48 +80,17 @@ impl Destination {
         let later =
             |failure: Failure| failure.hint(format!("`windlass artifact get {id}` tries again"));
         let run = get_run(client, id).await.map_err(later)?;
-        let summary = run.run.unwrap_or_default();
+        let summary = run.run.clone().unwrap_or_default();
         record::write(&summary, self);
-        let job = run.job.and_then(|job| JobSpec::try_from(job).ok()).unwrap_or_default();
-        let sweep =
-            job.tasks.first().map(|task| model::Sweep::clone(&task.sweep)).unwrap_or_default();
 
         let mut elements = transfer::list(client, id, false).await.map_err(later)?.elements;
         elements.retain(|element| element.placed_ms >= self.fetched_before_ms);
         let latest_ms = elements.iter().map(|element| element.placed_ms).max();
         InPlace::drop_unsuccessful(&mut elements);
 
-        let in_place = InPlace::default();
-        let written = in_place.clone();
-        let Destination { mut directory, gets, originals, .. } = self.clone();
-        if std::env::current_dir().is_ok_and(|current| current == directory) {
-            // Messages name files as the user does.
-            directory.clear();
-        }
-        let place = move |element: &ElementArtifacts, all| {
-            let values = match element.item.as_bytes() {
-                [] => Values(Vec::new()),
-                item => sweep
-                    .values_of(item)
-                    .map_err(|problem| files::Error::Invalid(format!("its item {problem}")))?,
-            };
-            let layout = match element.index {
-                _ if element.is_in_place => Layout::InPlace,
-                Some(index) => Layout::ByIndex(index),
-                None => Layout::Single,
-            };
-            let one = |get: &Get| {
-                let (dir, tree) = get.place(&all, &directory, &values, layout)?;
-                let tree = tree.without_originals(&dir, &originals)?;
-                let tree = if element.is_in_place {
-                    written.claim(&element.id, &dir, tree)?
-                } else {
-                    tree
-                };
-                Ok((dir, tree))
-            };
-            gets.iter().map(one).collect()
-        };
+        let download = Arc::new(Download::new(self.clone(), run));
+        let shared = download.clone();
+        let place = move |element: &ElementArtifacts, all: files::Tree| shared.place(element, &all);
         transfer::download_all(client, &elements, place).await.map_err(later)?;
         note_unsuccessful(&elements);
         if let Some(latest_ms) = latest_ms {
@@ -129,7 +99,7 @@ impl Destination {
                 &Destination { fetched_before_ms: latest_ms + 1, ..self.clone() },
             );
         }
-        in_place.finish(id)
+        download.finish(id)
     }
 }
 

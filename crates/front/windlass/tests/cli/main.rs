@@ -32,6 +32,7 @@ mod each_file;
 mod ecs;
 mod ended_runs;
 mod exec;
+mod fetching;
 mod files;
 mod full_disk;
 mod graphs;

@@ -1,0 +1,93 @@
+//! Decides which files of a run are written where, for `run` and `artifact get` alike.
+
+use std::path::{Path, PathBuf};
+
+use client::Client;
+use files::{Error, Tree};
+use model::job::sweep::Values;
+use model::{JobSpec, Sweep};
+use proto::api::{ElementArtifacts, GetRunResponse};
+
+use super::get::{Get, Layout};
+use super::{Destination, InPlace, get_run, record};
+use crate::failure::Failure;
+
+/// One download of a run's files.
+pub(crate) struct Download {
+    destination: Destination,
+    sweep: Sweep,
+    in_place: InPlace,
+}
+
+impl Download {
+    pub(super) fn new(mut destination: Destination, run: GetRunResponse) -> Download {
+        if std::env::current_dir().is_ok_and(|current| current == destination.directory) {
+            // Messages name files as the user does.
+            destination.directory.clear();
+        }
+        let job = run.job.and_then(|job| JobSpec::try_from(job).ok()).unwrap_or_default();
+        let sweep = job.tasks.first().map(|task| Sweep::clone(&task.sweep)).unwrap_or_default();
+        Download { destination, sweep, in_place: InPlace::default() }
+    }
+
+    /// Into the current directory, with what this machine remembers of the run.
+    pub(crate) async fn here(client: &mut Client, id: &str) -> Result<Download, Failure> {
+        let run = get_run(client, id).await?;
+        let known = run.run.as_ref().and_then(record::read);
+        let mut destination = known.unwrap_or_else(|| Destination::here(Vec::new()));
+        destination.directory.clear();
+        Ok(Download::new(destination, run))
+    }
+
+    /// Whether a `--get` has a `=HERE`.
+    pub(crate) fn renames(&self) -> bool {
+        self.destination.gets.iter().any(|get| get.here.is_some())
+    }
+
+    /// The parts of `all` that each `--get` writes, with their directories.
+    pub(crate) fn place(
+        &self,
+        element: &ElementArtifacts,
+        all: &Tree,
+    ) -> Result<Vec<(PathBuf, Tree)>, Error> {
+        let values = self.values(element)?;
+        let layout = match element.index {
+            _ if element.is_in_place => Layout::InPlace,
+            Some(index) => Layout::ByIndex(index),
+            None => Layout::Single,
+        };
+        let one = |get: &Get| {
+            let (dir, tree) = get.place(all, &self.destination.directory, &values, layout)?;
+            let tree = self.admit(element, &dir, tree)?;
+            Ok((dir, tree))
+        };
+        self.destination.gets.iter().map(one).collect()
+    }
+
+    /// What may be written of a tree that goes to `dir`.
+    pub(crate) fn admit(
+        &self,
+        element: &ElementArtifacts,
+        dir: &Path,
+        tree: Tree,
+    ) -> Result<Tree, Error> {
+        let mut tree = tree.without_originals(dir, &self.destination.originals)?;
+        if element.is_in_place {
+            tree = self.in_place.claim(&element.id, dir, tree)?;
+        }
+        Ok(tree)
+    }
+
+    /// Fails if a file of the run is not where it belongs.
+    pub(crate) fn finish(&self, id: &str) -> Result<(), Failure> {
+        self.in_place.finish(id)
+    }
+
+    fn values(&self, element: &ElementArtifacts) -> Result<Values<'_>, Error> {
+        if element.item.is_empty() {
+            return Ok(Values(Vec::new()));
+        }
+        let values = self.sweep.values_of(element.item.as_bytes());
+        values.map_err(|problem| Error::Invalid(format!("its item {problem}")))
+    }
+}
