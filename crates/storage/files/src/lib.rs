@@ -39,7 +39,7 @@ pub use hash_cache::HashCache;
 pub use ignored::Ignored;
 pub use left_out::LeftOut;
 pub use matching::matching;
-pub use originals::Original;
+pub use originals::{FileVersion, Original};
 pub use recent::RecentTrees;
 pub use scan::{Artifacts, Scan, pattern};
 pub use store::{Held, Incoming, OwnerSink, Store, StoreLimits, Written};

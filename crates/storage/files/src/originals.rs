@@ -1,13 +1,16 @@
 //! Recognizes a file that comes back unchanged to where it was uploaded from.
 //!
 //! A local command would not have touched it. Writing it would undo what has happened to it since.
+//! The same holds for one that comes back changed, if it has been edited here too.
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
-use std::os::unix::ffi::OsStrExt;
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::{Path, PathBuf};
 
-use crate::chunk;
+use crate::chunk::{self, CHUNK_BYTES};
 use crate::error::Error;
 use crate::tree::{Attributes, Entry, Tree};
 
@@ -18,6 +21,48 @@ pub struct Original {
     pub path: String,
     /// Stands for its place on this machine, its content, its mode and its time.
     pub fingerprint: u64,
+    /// What it was when it was read.
+    pub version: FileVersion,
+}
+
+/// One content of a file or a link on this machine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct FileVersion {
+    /// Stands for its absolute path.
+    pub place: u64,
+    /// Stands for its bytes, or for its target.
+    pub content: u64,
+}
+
+impl FileVersion {
+    /// That which `entry` would be at `path`.
+    pub fn of(path: &Path, entry: &Entry) -> FileVersion {
+        FileVersion {
+            place: fingerprint(&absolute(path), &Entry::Dir, None),
+            content: fingerprint(Path::new(""), entry, None),
+        }
+    }
+
+    /// That which is at `path`. Anything but a file or a link counts as a directory.
+    pub fn read(path: &Path) -> io::Result<FileVersion> {
+        let meta = path.symlink_metadata()?;
+        if meta.is_symlink() {
+            let target = fs::read_link(path)?.into_os_string().into_vec();
+            return Ok(FileVersion::of(path, &Entry::Link(target)));
+        }
+        if !meta.is_file() {
+            return Ok(FileVersion::of(path, &Entry::Dir));
+        }
+
+        let file = File::open(path)?;
+        let mut chunks = Vec::new();
+        let mut chunk = Vec::new();
+        while (&file).take(CHUNK_BYTES as u64).read_to_end(&mut chunk)? > 0 {
+            chunks.push(chunk::hash(&chunk));
+            chunk.clear();
+        }
+        Ok(FileVersion::of(path, &Entry::File { is_executable: false, bytes: meta.len(), chunks }))
+    }
 }
 
 impl Tree {
@@ -30,6 +75,7 @@ impl Tree {
             Some(Original {
                 path: String::from_utf8_lossy(path).into_owned(),
                 fingerprint: fingerprint(&source.join(below), entry, attributes),
+                version: FileVersion::of(&source.join(below), entry),
             })
         };
         files.filter_map(original).collect()
@@ -51,6 +97,17 @@ impl Tree {
             }
         }
         Ok(rest)
+    }
+
+    /// Appends `suffix` to the names of these files and links.
+    pub fn with_suffix(&self, paths: &BTreeSet<&[u8]>, suffix: &str) -> Result<Tree, Error> {
+        let mut tree = self.filter(|path| !paths.contains(path))?;
+        for (path, entry, attributes) in self.entries_with_attributes() {
+            if paths.contains(path) {
+                tree.insert_with(&[path, suffix.as_bytes()].concat(), entry.clone(), attributes)?;
+            }
+        }
+        Ok(tree)
     }
 }
 

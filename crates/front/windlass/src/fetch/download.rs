@@ -1,6 +1,7 @@
 //! Decides which files of a run are written where, for `run` and `artifact get` alike.
 
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use client::Client;
 use files::{Error, Tree};
@@ -8,6 +9,7 @@ use model::job::sweep::Values;
 use model::{JobSpec, Sweep};
 use proto::api::{ElementArtifacts, GetRunResponse};
 
+use super::edits::Edits;
 use super::get::{Get, Layout};
 use super::{Destination, InPlace, get_run, record};
 use crate::failure::Failure;
@@ -17,6 +19,7 @@ pub(crate) struct Download {
     destination: Destination,
     sweep: Sweep,
     in_place: InPlace,
+    edits: Mutex<Edits>,
 }
 
 impl Download {
@@ -27,7 +30,8 @@ impl Download {
         }
         let job = run.job.and_then(|job| JobSpec::try_from(job).ok()).unwrap_or_default();
         let sweep = job.tasks.first().map(|task| Sweep::clone(&task.sweep)).unwrap_or_default();
-        Download { destination, sweep, in_place: InPlace::default() }
+        let edits = Edits::new(&destination, run.run.unwrap_or_default().run);
+        Download { destination, sweep, in_place: InPlace::default(), edits: Mutex::new(edits) }
     }
 
     /// Into the current directory, with what this machine remembers of the run.
@@ -75,12 +79,17 @@ impl Download {
         if element.is_in_place {
             tree = self.in_place.claim(&element.id, dir, tree)?;
         }
-        Ok(tree)
+        self.edits().spare(dir, tree)
     }
 
     /// Fails if a file of the run is not where it belongs.
     pub(crate) fn finish(&self, id: &str) -> Result<(), Failure> {
-        self.in_place.finish(id)
+        // The notes about edits are printed in any case.
+        self.in_place.finish(id).and(self.edits().finish())
+    }
+
+    fn edits(&self) -> MutexGuard<'_, Edits> {
+        self.edits.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn values(&self, element: &ElementArtifacts) -> Result<Values<'_>, Error> {

@@ -1,6 +1,7 @@
 //! Brings the files of a run that has ended to where `--get` wants them, or says how to get them.
 
 mod download;
+mod edits;
 mod get;
 mod in_place;
 mod record;
@@ -12,13 +13,15 @@ use std::sync::Arc;
 use client::Client;
 use client::retry::Retry;
 pub(crate) use download::Download;
-use files::Original;
+use files::{FileVersion, Original};
 pub(crate) use get::Get;
 pub(crate) use in_place::InPlace;
+use model::TaskFiles;
 use model::job::sweep::may_name;
 use model::text::size;
 use proto::api::{ElementArtifacts, GetRunRequest, GetRunResponse, RunSummary};
 use serde::{Deserialize, Serialize};
+use uuid::Uuid;
 
 use crate::failure::{Failure, exit};
 use crate::show::out;
@@ -29,12 +32,18 @@ use crate::transfer;
 pub(crate) struct Destination {
     /// Where relative paths start.
     directory: PathBuf,
+    /// Without any, only `artifact get` fetches.
     gets: Vec<Get>,
     /// The files of elements that were placed before this time are there already. A rerun leaves those alone that it
     /// inherits, which the user may have edited since.
     fetched_before_ms: u64,
     /// The fingerprints of the uploaded files that may come back.
     originals: BTreeSet<u64>,
+    /// Names the record of versions that a run shares with its reruns.
+    family: String,
+    /// The versions that this process has uploaded, in case that they cannot be recorded.
+    #[serde(skip)]
+    uploaded: Vec<FileVersion>,
 }
 
 impl Destination {
@@ -45,13 +54,21 @@ impl Destination {
             gets,
             fetched_before_ms: 0,
             originals: BTreeSet::new(),
+            family: Uuid::new_v4().to_string(),
+            uploaded: Vec::new(),
         }
     }
 
-    /// Notes files that were uploaded, so that they are not written if they come back as they were.
+    /// Notes files that were uploaded, so that they are not written if they come back as they were, or were edited.
     pub(crate) fn add_originals(&mut self, uploaded: &[Original]) {
         let is_named = |one: &&Original| self.gets.iter().any(|get| may_name(&get.path, &one.path));
         self.originals.extend(uploaded.iter().filter(is_named).map(|one| one.fingerprint));
+
+        let may_replace_any = self.gets.is_empty()
+            || self.gets.iter().any(|get| get.here.is_some() || get.path == TaskFiles::CHANGED);
+        let at_risk = uploaded.iter().filter(|one| may_replace_any || is_named(one));
+        self.uploaded = at_risk.map(|one| one.version).collect();
+        record::add_versions(&self.family, &self.uploaded);
     }
 
     /// Where this machine has fetched the files of a run to, or would have without `--detach`.
@@ -113,14 +130,14 @@ fn note_unsuccessful(elements: &[ElementArtifacts]) {
     }
 }
 
-/// Downloads the files of a run that has ended. Without a destination, it says how to get those that it `may_have`.
+/// Downloads the files of a run that has ended. Without a `--get`, it says how to get those that it `may_have`.
 pub(crate) async fn at_end(
     client: &mut Client,
     run: u64,
     destination: Option<Destination>,
     may_have: bool,
 ) -> Result<(), Failure> {
-    match destination {
+    match destination.filter(|destination| !destination.gets.is_empty()) {
         Some(destination) => return destination.fetch(client, run).await,
         None if may_have => mention(client, run).await,
         None => {}

@@ -3,35 +3,46 @@
 //! This stays on the user's machine. Were it part of the job, whoever submits a run could choose what a rerun
 //! overwrites on the machine of another.
 
-use std::fs::{self, DirBuilder};
+use std::fs::{self, DirBuilder, File};
+use std::io::Write;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use files::FileVersion;
 use proto::api::RunSummary;
 
 use super::Destination;
+use crate::show::out;
 
 /// As long as history keeps a run by default.
 const AGE_MAX: Duration = Duration::from_secs(365 * 86_400);
 /// Old records are looked for once in so many runs.
 const PRUNE_EVERY: u64 = 64;
 
+fn dir() -> Option<PathBuf> {
+    Some(crate::dirs::cache_dir()?.join("fetches"))
+}
+
+fn make_dir() -> Option<PathBuf> {
+    let dir = dir()?;
+    DirBuilder::new().recursive(true).mode(0o700).create(&dir).ok()?;
+    Some(dir)
+}
+
 /// The time of submission tells the runs of different clusters apart.
-fn path(run: &RunSummary) -> Option<PathBuf> {
-    Some(crate::dirs::cache_dir()?.join(format!("fetches/{}-{}.json", run.run, run.submitted_ms)))
+fn name(run: &RunSummary) -> String {
+    format!("{}-{}.json", run.run, run.submitted_ms)
 }
 
 pub(super) fn read(run: &RunSummary) -> Option<Destination> {
-    serde_json::from_slice(&fs::read(path(run)?).ok()?).ok()
+    serde_json::from_slice(&fs::read(dir()?.join(name(run))).ok()?).ok()
 }
 
 /// Without a record, a rerun says how to fetch its files, so a failure here is no error.
 pub(super) fn write(run: &RunSummary, destination: &Destination) -> Option<()> {
-    let path = path(run)?;
-    let dir = path.parent()?;
-    DirBuilder::new().recursive(true).mode(0o700).create(dir).ok()?;
-    fs::write(&path, serde_json::to_vec(destination).ok()?).ok()?;
+    let dir = make_dir()?;
+    fs::write(dir.join(name(run)), serde_json::to_vec(destination).ok()?).ok()?;
 
     if run.run.is_multiple_of(PRUNE_EVERY) {
         for entry in fs::read_dir(dir).ok()?.flatten() {
@@ -42,4 +53,37 @@ pub(super) fn write(run: &RunSummary, destination: &Destination) -> Option<()> {
         }
     }
     Some(())
+}
+
+/// The versions of uploaded files that a run and its reruns have sent or fetched.
+pub(super) fn read_versions(family: &str) -> Option<Vec<FileVersion>> {
+    let bytes = fs::read(dir()?.join(format!("{family}.versions"))).ok()?;
+    let (numbers, _) = bytes.as_chunks::<8>();
+    let (pairs, _) = numbers.as_chunks::<2>();
+    let version = |[place, content]: &[[u8; 8]; 2]| FileVersion {
+        place: u64::from_le_bytes(*place),
+        content: u64::from_le_bytes(*content),
+    };
+    Some(pairs.iter().map(version).collect())
+}
+
+/// Adds to those. It appends, since several reruns may be fetched at once.
+pub(super) fn add_versions(family: &str, versions: &[FileVersion]) -> Option<()> {
+    if versions.is_empty() {
+        return Some(());
+    }
+    let numbers = versions.iter().flat_map(|version| [version.place, version.content]);
+    let bytes = Vec::from_iter(numbers.flat_map(u64::to_le_bytes));
+    let path = make_dir()?.join(format!("{family}.versions"));
+    File::options().create(true).append(true).open(path).ok()?.write_all(&bytes).ok()
+}
+
+/// Waits for other downloads that replace uploaded files, and keeps them waiting until the file is closed.
+pub(super) fn lock() -> Option<File> {
+    let file = File::create(make_dir()?.join("lock")).ok()?;
+    if matches!(file.try_lock(), Err(fs::TryLockError::WouldBlock)) {
+        out::note("waiting for another download that replaces uploaded files");
+        file.lock().ok()?;
+    }
+    Some(file)
 }

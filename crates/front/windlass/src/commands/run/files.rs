@@ -60,9 +60,11 @@ impl FileArgs {
         self.get.iter().chain(&self.get_optional)
     }
 
-    /// Where `--get` brings files; `None` without it.
+    /// Where `--get` brings files; `None` if there is nothing to remember for a download.
     pub(super) fn destination(&self, uploaded: &[Original]) -> Option<Destination> {
-        self.gets().next()?;
+        if self.gets().next().is_none() && (uploaded.is_empty() || self.discard_changes) {
+            return None;
+        }
         let mut destination = Destination::here(self.gets().cloned().collect());
         destination.add_originals(uploaded);
         Some(destination)
