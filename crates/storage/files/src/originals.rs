@@ -21,6 +21,8 @@ pub struct Original {
     pub path: String,
     /// Stands for its place on this machine, its content, its mode and its time.
     pub fingerprint: u64,
+    /// The same with its path in the task's directory for that place.
+    pub fingerprint_in_task: u64,
     /// What it was when it was read.
     pub version: FileVersion,
 }
@@ -75,6 +77,7 @@ impl Tree {
             Some(Original {
                 path: String::from_utf8_lossy(path).into_owned(),
                 fingerprint: fingerprint(&source.join(below), entry, attributes),
+                fingerprint_in_task: fingerprint_in_task(path, entry, attributes),
                 version: FileVersion::of(&source.join(below), entry),
             })
         };
@@ -99,6 +102,16 @@ impl Tree {
         Ok(rest)
     }
 
+    /// Whether there are files among the named paths, and each has one of these fingerprints in its task.
+    pub fn are_originals(&self, is_named: impl Fn(&[u8]) -> bool, known: &BTreeSet<u64>) -> bool {
+        let mut named = self
+            .entries_with_attributes()
+            .filter(|(path, entry, _)| **entry != Entry::Dir && is_named(path))
+            .map(|(path, entry, attributes)| fingerprint_in_task(path, entry, attributes))
+            .peekable();
+        named.peek().is_some() && named.all(|fingerprint| known.contains(&fingerprint))
+    }
+
     /// Appends `suffix` to the names of these files and links.
     pub fn with_suffix(&self, paths: &BTreeSet<&[u8]>, suffix: &str) -> Result<Tree, Error> {
         let mut tree = self.filter(|path| !paths.contains(path))?;
@@ -113,6 +126,10 @@ impl Tree {
 
 fn absolute(path: &Path) -> PathBuf {
     std::path::absolute(Path::new(".").join(path)).unwrap_or_else(|_| path.to_owned())
+}
+
+fn fingerprint_in_task(path: &[u8], entry: &Entry, attributes: Option<Attributes>) -> u64 {
+    fingerprint(Path::new(OsStr::from_bytes(path)), entry, attributes)
 }
 
 /// Only whole seconds count, since the file system of a node may keep no more.

@@ -116,6 +116,7 @@ async fn get(
         if renames {
             return shared.place(element, &tree);
         }
+        shared.note_unwritten(element, &tree);
         let mut dir = top.clone();
         if has_several_tasks {
             // The task's name comes from the node, and must not lead out of the directory.

@@ -1,7 +1,7 @@
 //! Decides which files of a run are written where, for `run` and `artifact get` alike.
 
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, Once, PoisonError};
 
 use client::Client;
 use files::{Error, Tree};
@@ -13,6 +13,7 @@ use super::edits::Edits;
 use super::get::{Get, Layout};
 use super::{Destination, InPlace, get_run, record};
 use crate::failure::Failure;
+use crate::show::out;
 
 /// One download of a run's files.
 pub(crate) struct Download {
@@ -20,6 +21,7 @@ pub(crate) struct Download {
     sweep: Sweep,
     in_place: InPlace,
     edits: Mutex<Edits>,
+    note_of_unwritten: Once,
 }
 
 impl Download {
@@ -31,7 +33,13 @@ impl Download {
         let job = run.job.and_then(|job| JobSpec::try_from(job).ok()).unwrap_or_default();
         let sweep = job.tasks.first().map(|task| Sweep::clone(&task.sweep)).unwrap_or_default();
         let edits = Edits::new(&destination, run.run.unwrap_or_default().run);
-        Download { destination, sweep, in_place: InPlace::default(), edits: Mutex::new(edits) }
+        Download {
+            destination,
+            sweep,
+            in_place: InPlace::default(),
+            edits: Mutex::new(edits),
+            note_of_unwritten: Once::new(),
+        }
     }
 
     /// Into the current directory, with what this machine remembers of the run.
@@ -54,6 +62,7 @@ impl Download {
         element: &ElementArtifacts,
         all: &Tree,
     ) -> Result<Vec<(PathBuf, Tree)>, Error> {
+        self.note_unwritten(element, all);
         let values = self.values(element)?;
         let layout = match element.index {
             _ if element.is_in_place => Layout::InPlace,
@@ -66,6 +75,24 @@ impl Download {
             Ok((dir, tree))
         };
         self.destination.gets.iter().map(one).collect()
+    }
+
+    /// Says once that an old output in the upload stands for one that the task may not have written.
+    pub(crate) fn note_unwritten(&self, element: &ElementArtifacts, all: &Tree) {
+        if element.is_unsuccessful || self.note_of_unwritten.is_completed() {
+            return;
+        }
+
+        let Ok(values) = self.values(element) else { return };
+        let Destination { gets, originals, .. } = &self.destination;
+        if let Some(path) = gets.iter().find_map(|get| get.unwritten(all, &values, originals)) {
+            self.note_of_unwritten.call_once(|| {
+                out::note(format!(
+                    "`{path}` of `{}` has come back as it was uploaded; check that the task writes it",
+                    element.id
+                ));
+            });
+        }
     }
 
     /// What may be written of a tree that goes to `dir`.

@@ -1,5 +1,6 @@
 //! One `--get`: which artifacts it names, and where they go.
 
+use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Component, Path, PathBuf};
@@ -20,6 +21,8 @@ pub(crate) struct Get {
     pub(crate) here: Option<PathBuf>,
     /// Whether `PATH` was written with a final slash.
     pub(crate) is_directory: bool,
+    /// Whether it is a `--get-optional`.
+    pub(crate) is_optional: bool,
 }
 
 /// How the files of several elements are kept apart.
@@ -45,7 +48,38 @@ impl Get {
             path: normal,
             here: here.filter(|here| !here.is_empty()).map(crate::settings::tilde::path),
             is_directory: path.ends_with('/'),
+            is_optional: false,
         })
+    }
+
+    pub(crate) fn parse_optional(text: &str) -> Result<Get, String> {
+        Ok(Get { is_optional: true, ..Get::parse(text)? })
+    }
+
+    /// Its path, if the task had to leave something there, and all of that is as it was uploaded.
+    pub(super) fn unwritten(
+        &self,
+        all: &Tree,
+        values: &Values<'_>,
+        originals: &BTreeSet<u64>,
+    ) -> Option<String> {
+        // An edit in place may well find nothing to change.
+        if self.is_optional || self.path == "{}" || originals.is_empty() {
+            return None;
+        }
+
+        let text = self.path_with(values)?;
+        let pattern = files::pattern(&text).ok()?;
+        let is_named = |path: &[u8]| {
+            Path::new(OsStr::from_bytes(path)).ancestors().any(|path| match &pattern {
+                Some(pattern) => !path.is_empty() && pattern.is_match(path),
+                None => path == Path::new(&text),
+            })
+        };
+        if !all.are_originals(is_named, originals) {
+            return None;
+        }
+        Some(if text.is_empty() { ".".to_owned() } else { text })
     }
 
     /// The path or pattern for the element with these values; `None` if it leaves the task's directory.

@@ -62,7 +62,9 @@ impl Destination {
     /// Notes files that were uploaded, so that they are not written if they come back as they were, or were edited.
     pub(crate) fn add_originals(&mut self, uploaded: &[Original]) {
         let is_named = |one: &&Original| self.gets.iter().any(|get| may_name(&get.path, &one.path));
-        self.originals.extend(uploaded.iter().filter(is_named).map(|one| one.fingerprint));
+        for one in uploaded.iter().filter(is_named) {
+            self.originals.extend([one.fingerprint, one.fingerprint_in_task]);
+        }
 
         let may_replace_any = self.gets.is_empty()
             || self.gets.iter().any(|get| get.here.is_some() || get.path == TaskFiles::CHANGED);

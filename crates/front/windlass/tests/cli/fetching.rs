@@ -67,3 +67,22 @@ fn a_run_and_its_reruns_replace_what_they_have_fetched() {
         assert_eq!(read(&node, "log"), expected, "{again}");
     }
 }
+
+#[test]
+fn an_output_that_stems_from_the_upload_is_pointed_out() {
+    let node = Home::new().up();
+    write(&node, "out", "old");
+    for (flags, script, is_noted) in [
+        ("--upload out --get out", "true", true),
+        ("--upload out --get o*=copy", "true", true),
+        ("--upload out --get o*", "touch other", false),
+        ("--upload out --get-optional out", "true", false),
+        ("--each-file out --get {}", "true $WINDLASS_ITEM", false),
+        ("--upload out --get out", "echo new > out", false),
+    ] {
+        let ran = sh(&node, flags, script);
+        let has_note = ran.to_string().contains("has come back as it was uploaded");
+        assert_eq!(has_note, is_noted, "{flags}: {ran}");
+        done(ran);
+    }
+}

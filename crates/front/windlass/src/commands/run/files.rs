@@ -28,7 +28,7 @@ pub(super) struct FileArgs {
     #[arg(long, value_name = "PATH[=HERE]", value_parser = Get::parse)]
     get: Vec<Get>,
     /// Like `--get`, but the task does not fail without PATH
-    #[arg(long, value_name = "PATH[=HERE]", value_parser = Get::parse, hide_short_help = true)]
+    #[arg(long, value_name = "PATH[=HERE]", value_parser = Get::parse_optional, hide_short_help = true)]
     get_optional: Vec<Get>,
     /// Keep none of the files that the task writes beside its uploads
     ///
