@@ -89,6 +89,16 @@ fn no_path_leaves_the_directory() {
 }
 
 #[test]
+fn a_write_above_the_directory_fails() {
+    let home = Home::new();
+    let is_root = rustix::process::geteuid().is_root();
+    let node = if is_root { home.up_as_nobody(&[]) } else { home.up() };
+    write(&node, "in", "");
+    refused(sh(&node, "--upload in", "echo 1 > ../score"), "Permission denied");
+    no_directory_is_left(&node);
+}
+
+#[test]
 fn another_user_owns_its_copy() {
     testkit::needs::root();
     let node = Home::new().up();

@@ -29,6 +29,9 @@ use uploads::Uploads;
 
 /// Other users cannot enter the data directory. Only root runs tasks as them.
 const SHARED: &str = "/var/tmp";
+/// The name of an attempt's directory in a read-only one of its own. A write to `../x` fails there, or for root is
+/// removed with the attempt, so that no later one sees it.
+const INNER: &str = "task";
 
 /// Where the tree of a checkpoint has the artifacts that were written before it.
 const SAVED_ARTIFACTS: &str = ".windlass-artifacts";
@@ -155,7 +158,8 @@ impl Directories {
             .transpose()?;
 
         self.remove(attempt);
-        let dir = if is_other { &self.of_others } else { &self.own }.join(name(attempt));
+        let outer = if is_other { &self.of_others } else { &self.own }.join(name(attempt));
+        let dir = outer.join(INNER);
         let note = Note {
             dir: dir.clone(),
             artifacts: wanted.artifacts,
@@ -168,6 +172,7 @@ impl Directories {
         if is_other {
             self.make_shared().map_err(cannot_make(&dir))?;
         }
+        DirBuilder::new().mode(0o700).create(&outer).map_err(cannot_make(&dir))?;
 
         let Common { tree: common, stamps } = match self.reuse(attempt, &dir, &uploads, owner)? {
             Some(reused) => reused,
@@ -201,6 +206,7 @@ impl Directories {
             self.restore(&checkpoint, &dir, owner)?;
         }
         hand_over(&dir, owner)?;
+        fs::set_permissions(&outer, Permissions::from_mode(0o511)).map_err(cannot_make(&dir))?;
         Ok(dir)
     }
 
@@ -245,6 +251,7 @@ impl Directories {
         let clear = || {
             fs::set_permissions(&filled.dir, Permissions::from_mode(0o700)).ok()?;
             let remaining = stamps.clear(&filled.dir, is_common).ok()?;
+            fs::set_permissions(filled.dir.parent()?, Permissions::from_mode(0o700)).ok()?;
             fs::rename(&filled.dir, dir).ok()?;
             Some(remaining)
         };
@@ -483,9 +490,10 @@ fn hand_over(dir: &Path, owner: Option<(u32, u32)>) -> Result<(), Error> {
     std::os::unix::fs::chown(dir, Some(uid), Some(gid)).map_err(cannot_make(dir))
 }
 
-/// The directory for the checkpoint of the attempt that has this directory.
+/// The directory for the checkpoint of the attempt that has this directory, or the one around it.
 pub(super) fn checkpoint_dir(dir: &Path) -> PathBuf {
-    dir.with_extension("checkpoint")
+    let outer = if dir.ends_with(INNER) { dir.parent().unwrap_or(dir) } else { dir };
+    outer.with_extension("checkpoint")
 }
 
 fn name(Attempt { element: Element { run, task, index }, number }: Attempt) -> String {
