@@ -93,6 +93,7 @@ fn what_cannot_work_is_refused_before_anything_runs() {
         ("--each-file a.wav -- echo {//}/x", "dirname"),
         ("--each-file a.wav -- echo {1}", "--matrix"),
         ("--matrix n=1,2 -- echo {n} {.}", "`{.}` would not be filled in"),
+        ("--array 1-2 -- sh -c $SLURM_ARRAY_TASK_ID", "$WINDLASS_INDEX"),
         ("--each-file a.wav -- wc -c", "does not name its file"),
         ("--get out --output log -- true", "`log` would be removed"),
         ("--upload /a/data --upload /b/data -- true", "would both be `data`"),

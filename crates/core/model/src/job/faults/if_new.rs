@@ -29,6 +29,7 @@ impl JobSpec {
         for (at, task) in self.tasks.iter().enumerate() {
             let of_values = placeholders::problem(task, text_params)
                 .or_else(|| placeholders::unknown_param(task, param_variables))
+                .or_else(|| placeholders::index_of_slurm(task))
                 .map(|one| ("command", one));
             for (field, problem) in problems(task, has_params).chain(of_values) {
                 faults.add(&format!("{}.{field}", self.task_field(at)), &problem);

@@ -29,6 +29,7 @@ pub(super) fn problem(task: &TaskSpec, text_params: &[&str]) -> Option<String> {
         .or_else(|| unknown_name(task))
         .or_else(|| empty_braces(task))
         .or_else(|| of_gnu_parallel(task))
+        .or_else(|| numbered_braces(task))
 }
 
 /// Parameters and results are not known yet, so they are refused in code unless they cannot be any text.
@@ -181,11 +182,16 @@ fn unknown_name(task: &TaskSpec) -> Option<String> {
     ))
 }
 
+/// Whether braces that stay as they are may be meant as text, since the task gets its item in another way.
+fn takes_item(task: &TaskSpec) -> bool {
+    let has_item = |word: &String| word.contains(ITEM) || task.sweep.name_in(word).is_some();
+    let mut texts = task.command.iter().chain(task.env.iter().map(|(_, value)| value));
+    task.graph.children || !task.process.replace.is_empty() || texts.any(has_item)
+}
+
 /// Finds the `{}` of `xargs` and GNU parallel in a command that takes its item in no other way.
 fn empty_braces(task: &TaskSpec) -> Option<String> {
-    let takes_item = |word: &String| word.contains(ITEM) || task.sweep.name_in(word).is_some();
-    let mut texts = task.command.iter().chain(task.env.iter().map(|(_, value)| value));
-    if task.graph.children || !task.process.replace.is_empty() || texts.any(takes_item) {
+    if takes_item(task) {
         return None;
     }
 
@@ -199,10 +205,31 @@ fn empty_braces(task: &TaskSpec) -> Option<String> {
     ))
 }
 
+/// The same for the `{1}` of GNU parallel. After other text it is more likely part of a regular expression, and
+/// beside `{0}` of a format.
+fn numbered_braces(task: &TaskSpec) -> Option<String> {
+    if takes_item(task) || runs_parallel(task) {
+        return None;
+    }
+
+    let is_first_column = |word: &str| word.starts_with("{1}") || word.contains("={1}");
+    arguments(task).find(|word| is_first_column(word) && !word.contains("{0}"))?;
+    let names = Vec::from_iter(task.sweep.names().take(10).map(|name| format!("`{{{name}}}`")));
+    let advice = if names.is_empty() {
+        "`--replace {1}` fills it in".to_owned()
+    } else {
+        format!("values go by name: write {}", names.join(", "))
+    };
+    Some(format!("`{{1}}` would not be filled in; {advice}"))
+}
+
+fn runs_parallel(task: &TaskSpec) -> bool {
+    task.command.iter().any(|word| word.rsplit('/').next() == Some("parallel"))
+}
+
 /// Finds a placeholder of GNU parallel that would stay as it is written.
 fn of_gnu_parallel(task: &TaskSpec) -> Option<String> {
-    let runs_parallel = task.command.iter().any(|word| word.rsplit('/').next() == Some("parallel"));
-    if task.graph.children || runs_parallel {
+    if task.graph.children || runs_parallel(task) {
         return None;
     }
 
@@ -239,11 +266,9 @@ pub(super) fn unknown_param(task: &TaskSpec, known: &[String]) -> Option<String>
     let text = &task.command[script_position(&task.command)?];
     let script = Script::parse(text);
     let is_unknown = |name: &&str| {
-        let has_default =
-            ["-", ":-", "+", ":+"].iter().any(|sign| text.contains(&format!("{{{name}{sign}")));
         name.starts_with("PARAM_")
             && !known.iter().any(|variable| variable == name)
-            && !has_default
+            && !has_default(text, name)
             && script.lacks(name)
             && !has_variable(task, name)
     };
@@ -252,6 +277,26 @@ pub(super) fn unknown_param(task: &TaskSpec, known: &[String]) -> Option<String>
         "`${unknown}` is not set, and would be empty; the parameters are in {}",
         known.join(", ")
     ))
+}
+
+/// Finds Slurm's variable for the index in the script of an array that does not come from `sbatch`.
+pub(super) fn index_of_slurm(task: &TaskSpec) -> Option<String> {
+    const INDEX: &str = "SLURM_ARRAY_TASK_ID";
+    if task.array.is_none() || task.process.slurm.is_some() || has_variable(task, INDEX) {
+        return None;
+    }
+
+    let text = &task.command[script_position(&task.command)?];
+    let is_empty =
+        text.contains(INDEX) && !has_default(text, INDEX) && Script::parse(text).lacks(INDEX);
+    is_empty.then(|| {
+        format!("`${INDEX}` is only set by `sbatch`, and would be empty; write \"$WINDLASS_INDEX\"")
+    })
+}
+
+/// Whether a script allows for the variable to be unset, as with `${NAME:-1}`.
+fn has_default(script: &str, name: &str) -> bool {
+    ["-", ":-", "+", ":+"].iter().any(|sign| script.contains(&format!("{{{name}{sign}")))
 }
 
 /// The words of the command that are no code.
@@ -320,6 +365,11 @@ mod tests {
             ("train|{}.log", "`{}` would not be filled in; write `{lr}`"),
             ("train|lr={lr}|out=${lr}|$lrs|{}|{\"a\":1}", ""),
             ("awk|{print}|{lr}", ""),
+            ("echo|{1}", "`{1}` would not be filled in; values go by name: write `{lr}`"),
+            ("train|--lr={1}", "write `{lr}`"),
+            ("grep|-E|a{1}", ""),
+            ("format|{1}-{0}", ""),
+            ("format|{1}|{lr}", ""),
             ("perl|-e|my $lr = 1", ""),
             ("sh|-c|lr=$WINDLASS_ITEM_LR; echo $lr {x} ${WINDLASS_ITEM_X:-1}", ""),
         ] {
@@ -335,6 +385,20 @@ mod tests {
         assert!(found("load $PARAM_DYA").unwrap().contains("`$PARAM_DYA` is not set"));
         for script in ["load $PARAM_DAY", "PARAM_X=1; echo $PARAM_X", "echo ${PARAM_X:-1}"] {
             assert_eq!(found(script), None, "{script}");
+        }
+    }
+
+    #[test]
+    fn the_index_of_slurm_is_refused_where_it_is_not_set() {
+        for (script, is_refused) in [
+            ("echo id=$SLURM_ARRAY_TASK_ID", true),
+            ("echo ${SLURM_ARRAY_TASK_ID:-$WINDLASS_INDEX}", false),
+            ("SLURM_ARRAY_TASK_ID=$WINDLASS_INDEX; echo $SLURM_ARRAY_TASK_ID", false),
+            ("sbatch --wrap 'echo $SLURM_ARRAY_TASK_ID'", false),
+        ] {
+            let mut task = task(&format!("sh|-c|{script}"), &["1"]);
+            task.array = task.sweep.array(0);
+            assert_eq!(index_of_slurm(&task).is_some(), is_refused, "{script}");
         }
     }
 
