@@ -128,6 +128,11 @@ fn interpreter(script: &Path) -> Option<String> {
     words.find(|word| !word.starts_with('-') && !word.contains('=')).map(str::to_owned)
 }
 
+/// Whether the user's shell finds a program of this name.
+pub(super) fn is_in_own_path(name: &str) -> bool {
+    std::env::var_os("PATH").is_some_and(|path| find(name, &path).is_some())
+}
+
 fn find(name: &str, path: &OsStr) -> Option<PathBuf> {
     let runs = |file: &PathBuf| {
         fs::metadata(file)

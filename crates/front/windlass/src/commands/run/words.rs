@@ -136,12 +136,27 @@ pub(super) fn no_job(flags: &[&str], command: &[&str]) -> Failure {
         return Failure::usage(format!("`{first}` is not a registered job"))
             .hint(format!("`{apply}` registers the job of a file; to run it once: {run}"));
     }
+    let mut hint = format!("to run a command, put `--` before it: {}", run_line(flags, command));
+    if let [node, program, ..] = command
+        && !program.starts_with('-')
+        && !flags.iter().any(|flag| flag.starts_with("--on=") || *flag == "--on")
+        && model::job::is_name(node)
+        && !super::program::is_in_own_path(node)
+    {
+        let on_node = run_line(&[flags, &["--on", *node][..]].concat(), &command[1..]);
+        hint = format!("{hint}; if `{node}` is a node: {on_node}");
+    }
+    Failure::usage(format!("`{first}` is not a registered job")).hint(hint)
+}
+
+/// The command line that runs a command with these flags.
+fn run_line(flags: &[&str], command: &[&str]) -> String {
+    let first = command.first().copied().unwrap_or_default();
     let is_line = |word: &str| word.contains(char::is_whitespace) || word.contains(SHELL_CHARS);
     let shell_command = ["sh", "-c", first];
     let command = if command.len() == 1 && is_line(first) { &shell_command } else { command };
     let line = ["windlass", "run"].iter().chain(flags).chain(&["--"]).chain(command);
-    Failure::usage(format!("`{first}` is not a registered job"))
-        .hint(format!("to run a command, put `--` before it: {}", shell_line(line.copied())))
+    shell_line(line.copied())
 }
 
 /// The flags at the beginning of these words, and the index of the first word that is neither a flag nor its value.
@@ -198,6 +213,13 @@ mod tests {
         );
         check(&["run", "--stdin", "sort", "-n"], Some("windlass run --stdin -- sort -n"));
         check(&["run", "--cpus", "2", "make"], Some("windlass run --cpus 2 -- make"));
+        check(&["run", "sh", "job"], Some("windlass run -- sh job"));
+        check(
+            &["run", "-d", "node-1", "hostname"],
+            Some(
+                "windlass run -d -- node-1 hostname; if `node-1` is a node: windlass run -d --on node-1 -- hostname",
+            ),
+        );
         check(&["run", "-d", "./etl.yaml"], Some("windlass run -d --file ./etl.yaml"));
         for other in [
             &["run", "-d", "nightly@3", "--param", "day=today", "-v"][..],
