@@ -80,6 +80,7 @@ fn what_cannot_work_is_refused_before_anything_runs() {
         with_files(&[("a.wav", ""), ("a.flac", ""), ("list", "/etc/passwd\n"), ("mac", "a\rb\r")]);
     for (words, why) in [
         ("--each-file a.* --get {.}.mp3 -- true", "`a.flac` and `a.wav` would both write `a.mp3`"),
+        ("--matrix lr=1,2 --matrix seed=1,2 --get m-{lr} -- true", "as with `{seed}.out`"),
         ("--each-file a.* --get log -- true", "would both write `log`"),
         ("--each-file a.wav --get {.}.mp3={/}.x -- true", "not filled in after `=`"),
         ("--each-file *.ogg -- true", "no file matches `*.ogg`"),

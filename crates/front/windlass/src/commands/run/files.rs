@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::path::Path;
 
 use files::Original;
-use model::job::sweep::{is_pattern, path_part_in};
+use model::job::sweep::{Sweep, Values, is_pattern, path_part_in};
 use model::{TaskFiles, TaskSpec, Upload};
 
 use crate::failure::Failure;
@@ -103,13 +103,23 @@ impl FileArgs {
                 if let Some((other, other_name)) = writers.insert(here, (index, name.clone()))
                     && other != index
                 {
+                    let example = own_name(&task.sweep, &values, &other_name);
                     return Err(Failure::usage(format!("--get: the elements for `{other_name}` and `{name}` would both write `{path}`"))
-                        .hint("give each its own name, as with `{}.out`; a directory that all write into ends with `/`"));
+                        .hint(format!("give each its own name, as with `{{{example}}}.out`; a directory that all write into ends with `/`")));
                 }
             }
         }
         Ok(())
     }
+}
+
+/// A name of the sweep that has other values than these for the `other` item, or else its first.
+fn own_name<'a>(sweep: &Sweep, values: &Values<'a>, other: &str) -> &'a str {
+    let others = sweep.values_of(other.as_bytes()).map(|others| others.0).unwrap_or_default();
+    let differing = values.0.iter().find(|(name, value)| {
+        others.iter().any(|(other_name, other_value)| other_name == name && other_value != value)
+    });
+    differing.or(values.0.first()).map_or("", |(name, _)| *name)
 }
 
 /// Whether it may stand for many files, so that only their names can tell whether elements collide.
