@@ -83,9 +83,11 @@ fn first_amount(text: &str) -> (&str, &str, &str) {
     (number, &after[..after.len() - rest.len()], rest.trim_start())
 }
 
-/// Parses a number of CPUs into thousandths: `2`, `0.5`.
+/// Parses a number of CPUs into thousandths: `2`, `0.5`, `.5`.
 pub fn parse_cpus(text: &str) -> Result<u64, InvalidAmount> {
-    parse_milli(text).ok_or_else(|| InvalidAmount { text: text.to_owned(), expected: CPUS })
+    let zero = if text.starts_with('.') && text.len() > 1 { "0" } else { "" };
+    parse_milli(&format!("{zero}{text}"))
+        .ok_or_else(|| InvalidAmount { text: text.to_owned(), expected: CPUS })
 }
 
 fn parse_milli(text: &str) -> Option<u64> {
@@ -220,6 +222,8 @@ mod tests {
         assert_eq!(parse_size("1000"), Ok(1000));
         assert!(parse_size("12MB5").is_err() && parse_size("").is_err());
         assert_eq!(parse_cpus("0.5"), Ok(500));
+        assert_eq!(parse_cpus(".3"), Ok(300));
+        assert!(parse_cpus(".").is_err());
         assert_eq!(parse_cpus("64"), Ok(64_000));
         assert!(parse_cpus("0.0005").is_err() && parse_cpus("-1").is_err());
     }
