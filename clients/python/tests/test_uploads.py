@@ -1,6 +1,8 @@
 """Which files are uploaded. The command line is the measure."""
 
+import os
 import subprocess
+import warnings
 from pathlib import Path
 
 import pytest
@@ -90,3 +92,26 @@ def test_what_could_send_an_excluded_file_is_refused(client, script, problem):
     make(script)
     with pytest.raises(WindlassError, match=problem):
         client.submit(LIST, files=["."])
+
+
+def test_what_is_left_out_is_said_once_and_as_by_the_command_line(client):
+    make("git init -q lab; rules lab/.gitignore '*.csv' raw; files lab/a.csv lab/b.csv lab/c.csv lab/raw/x/y")
+    Path("lab/raw/large").write_bytes(bytes(1500))
+    line = [os.environ["BINARY"], "run", "--upload", "lab", "--", "true"]
+    note = subprocess.run(line, capture_output=True, text=True, check=True).stderr
+    with warnings.catch_warnings(record=True) as shown:
+        warnings.simplefilter("always", UserWarning)
+        client.submit(["true"], files=["lab"])
+        with Executor(files=["lab"]) as pool:
+            assert [pool.submit(abs, -1).result(60) for _ in range(2)] == [1, 1]
+    of_client, of_executor = (str(one.message) for one in shown if one.category is UserWarning)
+    assert of_client in note
+    assert "leaves out 5 files, 1.5 KiB: `raw`, `a.csv`, `b.csv` and 1 more" in of_executor
+
+
+def test_nothing_is_said_about_git_and_caches(client):
+    make("git init -q; rules .gitignore __pycache__; files __pycache__/a.pyc")
+    with warnings.catch_warnings(record=True) as shown:
+        warnings.simplefilter("always", UserWarning)
+        client.submit(["true"], files=["."])
+    assert not [one for one in shown if one.category is UserWarning]

@@ -48,6 +48,7 @@ class Bundle:
         # The program may change its directory.
         self._given = [(os.path.join(os.getcwd(), one), destination(one)) for one in files]
         self._selector = Selector()
+        self._has_warned = False
         self._lock = threading.RLock()
         self._files: dict[str, Path] = {}
         self._stamps: list[object] = []
@@ -60,7 +61,8 @@ class Bundle:
         with self._lock:
             files: dict[str, Path] = {}
             for root, to in self._given:
-                files |= gather(root, to, self._selector)
+                files |= gather(root, to, self._selector, warns=not self._has_warned)
+            self._has_warned = True
             stamps = [(name, _stamp(path)) for name, path in files.items()]
             if stamps != self._stamps:
                 self._files, self._stamps, self._uploaded = files, list(stamps), None

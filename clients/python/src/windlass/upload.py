@@ -7,8 +7,10 @@ from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any, NoReturn
 
+from . import notices
 from .errors import WindlassError
 from .excluded.select import Selector
+from .excluded.summary import summary
 from .target import StrPath
 from .transport import Request, Transport
 
@@ -24,7 +26,7 @@ def destination(given: StrPath) -> Path:
     return Path(path.resolve().name) if path.anchor or ".." in path.parts else path
 
 
-def gather(root: StrPath, to: Path, selector: Selector) -> dict[str, Path]:
+def gather(root: StrPath, to: Path, selector: Selector, warns: bool = True) -> dict[str, Path]:
     """The file, or the files of the directory that are not excluded, by where they go."""
     given = os.fspath(root)
     if not os.path.isdir(given):
@@ -34,10 +36,13 @@ def gather(root: StrPath, to: Path, selector: Selector) -> dict[str, Path]:
 
     top = os.path.realpath(given)
     is_named = os.path.basename(given.rstrip("/" + os.sep)) not in (".", "..")
+    left_out: list[str] = []
     try:
-        entries = list(selector.files(top, is_named))
+        entries = list(selector.files(top, is_named, left_out))
     except OSError as error:
         _unreadable(error)
+    if warns and (what := summary(top, left_out)):
+        notices.warn(f"the upload of `{given}` leaves out {what}; see `windlass help files`")
 
     # A link is sent as its file, which must not be one that has to stay here.
     sent = {entry.path for entry in entries if entry.is_file(follow_symlinks=False)}

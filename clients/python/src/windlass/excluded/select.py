@@ -44,10 +44,10 @@ class Selector:
     def __init__(self) -> None:
         self._open = functools.cache(Repository)
 
-    def files(self, top: str, is_named: bool) -> Iterator[os.DirEntry[str]]:
+    def files(self, top: str, is_named: bool, left_out: list[str]) -> Iterator[os.DirEntry[str]]:
         """What is sent of `top`, except for directories. Its path has no links.
 
-        If it `is_named`, the user has asked for it by its name.
+        If it `is_named`, the user has asked for it by its name. What is excluded is added to `left_out`.
         """
         waiting = [(top, self._enter_wanted(self._above(top), top, is_named))]
         while waiting:
@@ -55,10 +55,13 @@ class Selector:
             with os.scandir(directory) as listed:
                 entries = [entry for entry in listed if entry.name not in NEVER_SENT]
             for entry in entries:
-                if not entry.is_dir(follow_symlinks=False):
-                    yield from [entry] if _is_sent(scope, entry.path) else []
-                elif inner := self._visit(scope, entry.path):
+                is_dir = entry.is_dir(follow_symlinks=False)
+                if not is_dir and _is_sent(scope, entry.path):
+                    yield entry
+                elif is_dir and (inner := self._visit(scope, entry.path)):
                     waiting.append((entry.path, inner))
+                else:
+                    left_out.append(entry.path)
 
     def _visit(self, scope: _Scope, directory: str) -> _Scope | None:
         """The rules within a directory, unless nothing of it is sent."""
