@@ -408,7 +408,10 @@ def test_a_busy_worker_notices_that_its_client_is_gone(
     assert server._current is None
 
 
-def test_the_name_of_a_backend_is_answered_with_what_to_write() -> None:
-    program = "import joblib, windlass; joblib.Parallel(2, backend='windlass')"
+@pytest.mark.parametrize(
+    "modules", ["joblib, windlass", "sys, windlass; assert 'joblib' not in sys.modules; import joblib"]
+)
+def test_the_name_of_a_backend_is_answered_with_what_to_write(modules: str) -> None:
+    program = f"import {modules}; joblib.Parallel(2, backend='windlass')"
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True)
     assert "pool.joblib()" in done.stderr.splitlines()[-1]

@@ -13,7 +13,7 @@ import weakref
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, ParamSpec, TypeVar
 
-from . import dask_shuffle, joblib_name, jobs, paths
+from . import dask_shuffle, jobs, paths
 from .bundle import Bundle
 from .client import Client
 from .future import Future
@@ -55,7 +55,6 @@ class Executor(concurrent.futures.Executor):
         progress: bool = True,
         **options: Any,
     ) -> None:
-        joblib_name.reserve()
         if isinstance(client, int) and max_workers is None:
             client, max_workers = None, client
         if not isinstance(client, Client | None):
