@@ -193,3 +193,10 @@ def test_a_secret_in_an_exception_is_not_stored():
     assert (type(error), str(error)) == (ValueError, "bad " + "*" * 11)
     stored = future.run.read(".windlass/outcome", "main[0]")
     assert b"bad ***" in stored and b"hunter2" not in stored
+
+
+def test_the_words_of_joblib_and_dask_are_answered(client):
+    with pytest.raises(TypeError, match="no n_jobs; write `max_workers`"):
+        Executor(n_jobs=2)
+    with pytest.raises(AttributeError, match=r"Executor\(\)\.map"):
+        client.map(abs, [1])

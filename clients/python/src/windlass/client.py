@@ -9,7 +9,7 @@ import uuid
 import warnings
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
-from typing import Any
+from typing import Any, NoReturn
 
 from . import jobs, listing
 from .run import Run
@@ -180,6 +180,11 @@ class Client:
         which = {"from": first, "to": last, "by_period": by_period, "downstream": downstream}
         body = {**which, "reason": reason, "actor": self._actor}
         return list(self._transport.post(f"{_schedule_path(schedule)}/mark", body)["ticks"])
+
+    @property
+    def map(self) -> NoReturn:
+        """Answers those who know the `Client` of Dask."""
+        raise AttributeError("a `Client` runs commands; for functions, use `windlass.Executor().map(…)`")
 
     @property
     def owner(self) -> str:

@@ -33,6 +33,8 @@ def check(client: Client, options: Mapping[str, Any], is_warm: bool) -> None:
         raise TypeError(f"an executor takes no {', '.join(sorted(reserved))}; use `Client.submit`")
     if "mp_context" in options:
         raise TypeError("an executor takes no mp_context; each of its processes is started anew")
+    if counts := options.keys() & {"n_jobs", "n_workers", "processes"}:
+        raise TypeError(f"an executor takes no {min(counts)}; write `max_workers`")
     if options:
         client._plan(jobs.of_command(["python"], options))
     if is_warm and (others := options.keys() - OF_WORKERS):
