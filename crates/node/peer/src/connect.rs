@@ -140,6 +140,10 @@ impl Connect for Tls {
 /// The kernel keeps a connection whose address is gone, and sends nothing on it. Pings would show that only after the
 /// lease of this node has ended.
 async fn wait_until_replaced(own: IpAddr, target: IpAddr) {
+    // Such an address stays, and thousands of nodes on one machine would keep it busy with looking.
+    if own.is_loopback() {
+        return std::future::pending().await;
+    }
     while !system::routes::is_replaced(own, target) {
         tokio::time::sleep(ADDRESS_CHECK_INTERVAL).await;
     }
