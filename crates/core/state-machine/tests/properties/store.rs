@@ -52,6 +52,8 @@ impl Store {
                     match kind {
                         _ if job.source.is_some() => self.submit(*run, job, None),
                         Kind::SubmitJob(submit) => self.submit(*run, job, submit.rerun.as_ref()),
+                        // The look of a watch.
+                        Kind::ChangeTriggers(_) => self.submit(*run, job, None),
                         _ => panic!("only `SubmitJob` and registered jobs create runs"),
                     }
                 }
