@@ -98,13 +98,13 @@ fn a_timer_that_is_off_is_paused_unless_its_job_is_registered() {
     let node = Home::new().up();
     let home = node.home().path();
     std::fs::create_dir(home.join("systemd")).unwrap();
-    let systemctl = r#"for unit; do :; done; echo "FragmentPath=$PWD/systemd/$unit"; cat state"#;
+    let systemctl = r#"for unit; do :; done; echo "FragmentPath=$PWD/systemd/$unit"; cat shown"#;
     testkit::write_script(&home.join("bin/systemctl"), systemctl);
     let is_paused = |name: &str, file_state: &str, active_state: &str| {
         let timer = format!("systemd/{name}.timer");
         write(&node, &timer, "[Timer]\nOnCalendar=*-02-29 03:07\n");
         write(&node, &format!("systemd/{name}.service"), "[Service]\nExecStart=/bin/true\n");
-        write(&node, "state", &format!("UnitFileState={file_state}\nActiveState={active_state}\n"));
+        write(&node, "shown", &format!("UnitFileState={file_state}\nActiveState={active_state}\n"));
         let mut import = node.command(&["import", "systemd", &timer, "--json"]);
         import.env("PATH", format!("{}/bin:/usr/bin:/bin", home.display()));
         let output = import.output().unwrap();
