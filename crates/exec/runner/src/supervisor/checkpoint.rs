@@ -7,8 +7,6 @@
 //! The signal is sent once, so that it never interrupts the writing that it has caused. The attempt may
 //! take any time to answer, unless a drain reaches its deadline or the node is brought down.
 //!
-//! A pipe or a script around the program turns 85 into 0, so that is no success by itself: see [`CheckpointRequest::complete`].
-//!
 //! With CRIU the signal goes to the shim, which tells the answer by itself. A dump may fail while the attempt goes on,
 //! so that signal is sent for each request and each interval.
 
@@ -19,16 +17,11 @@ const SEARCH_US_MIN: u64 = 10_000;
 const SEARCH_US_MAX: u64 = 2_000_000;
 /// How much later a periodic checkpoint is due when it is postponed, in microseconds.
 const POSTPONE_US: u64 = 1_000_000;
-/// How long a task that answers the signal may take to exit, in microseconds. One that runs for longer has gone on.
-const EXIT_US_MAX: u64 = 60_000_000;
 
 #[derive(Debug)]
 pub(super) struct CheckpointRequest {
     checkpoint: Checkpoint,
-    /// When a process has got the signal, on the clock of files.
-    signaled_us: Option<u64>,
-    /// Whether the signal is meant to free the node, unlike a periodic one.
-    is_asked: bool,
+    is_signaled: bool,
     phase: Phase,
     /// When the attempt is killed, and what for.
     kill: Option<(u64, StopCause)>,
@@ -44,13 +37,12 @@ impl CheckpointRequest {
     /// For an attempt that starts `now`.
     pub(super) fn new(checkpoint: Checkpoint, now: u64) -> CheckpointRequest {
         let phase = Phase::Idle { due_at: due_at(checkpoint, now) };
-        CheckpointRequest { checkpoint, signaled_us: None, is_asked: false, phase, kill: None }
+        CheckpointRequest { checkpoint, is_signaled: false, phase, kill: None }
     }
 
     /// Asks for a checkpoint now.
     pub(super) fn ask(&mut self, now: u64) {
-        if !self.is_signaled() || self.checkpoint.criu {
-            self.is_asked = true;
+        if !self.is_signaled || self.checkpoint.criu {
             self.phase = Phase::Wanted { since: now, search_at: now };
         }
     }
@@ -62,16 +54,16 @@ impl CheckpointRequest {
         }
     }
 
-    /// Tries to `send` the signal if that is due; if any process has got it, that returns the time of sending.
-    pub(super) fn advance(&mut self, now: u64, send: impl FnOnce(u32) -> Option<u64>) {
+    /// Tries to `send` the signal if that is due; it returns whether any process has got it.
+    pub(super) fn advance(&mut self, now: u64, send: impl FnOnce(u32) -> bool) {
         let since = match self.phase {
             Phase::Idle { due_at: Some(at) } if at <= now => now,
             Phase::Wanted { since, search_at } if search_at <= now => since,
             _ => return,
         };
 
-        self.phase = if let Some(sent_us) = send(self.checkpoint.request_signal()) {
-            self.signaled_us = Some(sent_us);
+        self.phase = if send(self.checkpoint.request_signal()) {
+            self.is_signaled = true;
             let due_at = if self.checkpoint.criu { due_at(self.checkpoint, now) } else { None };
             Phase::Idle { due_at }
         } else {
@@ -82,12 +74,12 @@ impl CheckpointRequest {
 
     /// Whether a process has got the signal.
     pub(super) fn is_signaled(&self) -> bool {
-        self.signaled_us.is_some()
+        self.is_signaled
     }
 
     /// Lets an attempt that has got its signal go on until then. Returns whether it has got it.
     pub(super) fn finish_by(&mut self, at: u64, cause: StopCause) -> bool {
-        if self.is_signaled() {
+        if self.is_signaled {
             self.kill.get_or_insert((at, cause));
         }
         self.kill.is_some()
@@ -108,56 +100,19 @@ impl CheckpointRequest {
         request_at.into_iter().chain(self.kill.map(|(at, _)| at)).min()
     }
 
-    /// Marks the outcome if the attempt has answered, or was interrupted. After a kill for memory, its state is not trusted.
-    ///
-    /// `written_us` tells when a file of its checkpoint was last written, on the clock of files.
-    pub(super) fn complete(
-        &self,
-        outcome: &mut Outcome,
-        success_codes: &[u8],
-        written_us: impl FnOnce() -> Option<u64>,
-    ) {
-        let Ending::Exited { code } = outcome.ending else { return };
-        let Ok(code) = u8::try_from(code) else { return };
-        if self.checkpoint.criu || outcome.stopped.is_some() || outcome.exceeded_memory() {
+    /// Marks the outcome if the attempt has answered. After a kill for memory, its state is not trusted.
+    pub(super) fn complete(&self, outcome: &mut Outcome) {
+        let answer = Ending::Exited { code: Checkpoint::EXIT_CODE.into() };
+        let has_answered = outcome.ending == answer && !self.checkpoint.criu;
+        if !has_answered || outcome.stopped.is_some() || outcome.exceeded_memory() {
             return;
         }
-        let Some(signaled_us) = self.signaled_us else {
-            if code == Checkpoint::EXIT_CODE {
-                outcome.results = Results::refused("it was not asked for a checkpoint").into();
-            }
-            return;
-        };
-
-        if code == Checkpoint::EXIT_CODE {
+        if self.is_signaled {
             outcome.stopped = Some(StopCause::Checkpoint);
-        } else if code == 0 || success_codes.contains(&code) {
-            outcome.stopped = self.cause_of_success(signaled_us, written_us(), outcome.ended_us);
-        }
-        if outcome.stopped.is_some() {
             outcome.results = Default::default();
+        } else {
+            outcome.results = Results::refused("it was not asked for a checkpoint").into();
         }
-    }
-
-    /// What has stopped an attempt that reports a success after its signal; `None` if it has finished.
-    fn cause_of_success(
-        &self,
-        signaled_us: u64,
-        written_us: Option<u64>,
-        ended_us: u64,
-    ) -> Option<StopCause> {
-        let stop = self.kill.map(|(_, cause)| cause);
-        let Some(saved_us) = written_us.filter(|at| *at >= signaled_us) else {
-            // It may have quit without saving, so it runs again like a task without checkpoints.
-            let has_quit = self.is_asked && ended_us.saturating_sub(signaled_us) < EXIT_US_MAX;
-            return stop.or(has_quit.then_some(StopCause::Drain));
-        };
-
-        // A task that saves and goes on would otherwise repeat all of its remaining work for each interval.
-        let every_us = self.checkpoint.every_ms.saturating_mul(1000);
-        let has_gone_on =
-            every_us > 0 && ended_us.saturating_sub(saved_us) > every_us.max(EXIT_US_MAX);
-        (stop.is_some() || !has_gone_on).then_some(StopCause::Checkpoint)
     }
 }
 
@@ -173,7 +128,7 @@ mod tests {
 
     fn after_85(request: &CheckpointRequest) -> Outcome {
         let mut outcome = Outcome::from_ending(Ending::Exited { code: 85 });
-        request.complete(&mut outcome, &[], || None);
+        request.complete(&mut outcome);
         outcome
     }
 
@@ -182,14 +137,14 @@ mod tests {
         let checkpoint = Checkpoint { signal: 10, criu: false, every_ms: 1_000 };
         let mut request = CheckpointRequest::new(checkpoint, 5);
         request.advance(1_000_004, |_| unreachable!("it is not due"));
-        request.advance(1_000_005, |_| None);
+        request.advance(1_000_005, |_| false);
         assert_eq!(request.next(), Some(1_010_005));
         assert!(!request.finish_by(9, StopCause::Drain), "a drain stops it like any task");
         assert_eq!(
             after_85(&request).describe(),
             "exit code 85, but it was not asked for a checkpoint"
         );
-        request.advance(1_010_005, |signal| (signal == 10).then_some(0));
+        request.advance(1_010_005, |signal| signal == 10);
         request.ask(2_000_000);
         request.advance(2_000_000, |_| unreachable!("it has got its signal"));
         assert_eq!(
@@ -203,44 +158,10 @@ mod tests {
     }
 
     #[test]
-    fn a_success_after_the_signal_counts_only_if_the_task_has_finished() {
-        let signaled = |is_asked| {
-            let checkpoint = Checkpoint { signal: 10, criu: false, every_ms: 1_000 };
-            let mut request = CheckpointRequest::new(checkpoint, 0);
-            if is_asked {
-                request.ask(0);
-            }
-            request.advance(1_000_000, |_| Some(100));
-            request
-        };
-        let stopped = |request: &CheckpointRequest, code, written_us: u64, ended_us| {
-            let mut outcome = Outcome { ended_us, ..Outcome::from_ending(Ending::Exited { code }) };
-            request.complete(&mut outcome, &[3], || Some(written_us));
-            outcome.stopped
-        };
-        let soon = 200;
-        let late = 2 * EXIT_US_MAX;
-
-        let periodic = signaled(false);
-        assert_eq!(stopped(&periodic, 0, 100, soon), Some(StopCause::Checkpoint));
-        assert_eq!(stopped(&periodic, 3, 100, soon), Some(StopCause::Checkpoint));
-        assert_eq!(stopped(&periodic, 1, 100, soon), None, "it has failed");
-        assert_eq!(stopped(&periodic, 0, 99, soon), None, "it had nothing left to save");
-        assert_eq!(stopped(&periodic, 0, 100, late), None, "it has saved and gone on");
-
-        let mut asked = signaled(true);
-        assert_eq!(stopped(&asked, 0, 99, soon), Some(StopCause::Drain));
-        assert_eq!(stopped(&asked, 0, 99, late), None, "it has ignored the request");
-        asked.finish_by(late, StopCause::Down);
-        assert_eq!(stopped(&asked, 0, 99, late), Some(StopCause::Down));
-        assert_eq!(stopped(&asked, 0, 100, late), Some(StopCause::Checkpoint));
-    }
-
-    #[test]
     fn a_dump_is_asked_for_again_and_85_means_nothing() {
         let checkpoint = Checkpoint { signal: 0, criu: true, every_ms: 1_000 };
         let mut request = CheckpointRequest::new(checkpoint, 0);
-        request.advance(1_000_000, |signal| (signal == 64).then_some(0));
+        request.advance(1_000_000, |signal| signal == 64);
         assert_eq!(request.next(), Some(2_000_000));
         request.ask(1_500_000);
         assert_eq!(request.next(), Some(1_500_000));

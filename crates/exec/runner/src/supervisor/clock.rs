@@ -1,4 +1,4 @@
-//! The clocks: one for deadlines, one for timestamps, and that of files.
+//! The two clocks: one for deadlines, one for timestamps.
 
 use rustix::time::{ClockId, Timespec, clock_gettime};
 
@@ -7,14 +7,9 @@ pub(super) fn boot_us() -> u64 {
     micros(clock_gettime(ClockId::Boottime))
 }
 
-/// Unix time in microseconds. It is reported, and compared with the times of files.
+/// Unix time in microseconds. It is only reported; no decision depends on it.
 pub(super) fn unix_us() -> u64 {
     micros(clock_gettime(ClockId::Realtime))
-}
-
-/// Unix time in microseconds, as coarse as that of files: none that changes from now on gets an earlier one.
-pub(super) fn file_us() -> u64 {
-    micros(clock_gettime(ClockId::RealtimeCoarse))
 }
 
 fn micros(time: Timespec) -> u64 {

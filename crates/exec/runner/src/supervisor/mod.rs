@@ -37,7 +37,6 @@ mod prepared_task;
 mod prologue;
 mod result_dirs;
 mod running;
-mod saving;
 mod secrets;
 mod start_errors;
 mod startup;

@@ -18,7 +18,6 @@ use super::directories::Needs;
 use super::meter::MeasuredLimits;
 use super::port::Port;
 use super::result_dirs::{ResultDirs, SharedFile, UserDir};
-use super::saving::Saving;
 use super::stdin_files::StdinFiles;
 use super::{hostfile, prologue, secrets};
 use crate::containment::Settings;
@@ -50,7 +49,7 @@ pub(super) struct PreparedTask {
     pub(super) timeout_us: Option<u64>,
     pub(super) warn: Option<Warn>,
     pub(super) grace_us: u64,
-    pub(super) checkpoint: Option<Saving>,
+    pub(super) checkpoint: Option<Checkpoint>,
     pub(super) masks: Option<Box<Masks>>,
     /// What its prologue is told, without the script and the standard input.
     pub(super) prologue: Option<Box<Prologue>>,
@@ -135,11 +134,11 @@ impl PreparedTask {
         }
 
         let fence = Fence(start.fence);
-        let checkpoint = Saving::of(&spec, &staged);
+        let checkpoint = spec.checkpoint.as_deref().map(Checkpoint::from);
         let merge =
             |all: &mut dyn Iterator<Item = _>| task_variables::merge(all, host.node_id.to_string());
         let needs_shim =
-            spec.container.is_some() || checkpoint.as_ref().is_some_and(|own| own.checkpoint.criu);
+            spec.container.is_some() || checkpoint.is_some_and(|checkpoint| checkpoint.criu);
         let mut container = None;
         let template = if needs_shim {
             let (task, launch) =

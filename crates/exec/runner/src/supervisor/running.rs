@@ -8,7 +8,6 @@ use model::{Attempt, Ending, NotStarted, SignalTarget, StopCause};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use super::checkpoint::CheckpointRequest;
-use super::clock;
 use super::contained::Contained;
 use super::directories::Check;
 use super::due_stop::DueStop;
@@ -134,8 +133,7 @@ impl RunningAttempt {
             signals: Vec::new(),
             checkpoint: task
                 .checkpoint
-                .as_ref()
-                .map(|saving| Box::new(CheckpointRequest::new(saving.checkpoint, now))),
+                .map(|checkpoint| Box::new(CheckpointRequest::new(checkpoint, now))),
             pipes_deadline: None,
             wake_at: None,
             overdue: false,
@@ -327,12 +325,11 @@ impl RunningAttempt {
             } else {
                 container::handlers(self.tree.processes(), signal)
             };
-            let sent_us = clock::file_us();
             for pid in &pids {
                 // SAFETY: a simple system call.
                 unsafe { libc::kill(*pid, signal.cast_signed()) };
             }
-            (!pids.is_empty()).then_some(sent_us)
+            !pids.is_empty()
         });
     }
 

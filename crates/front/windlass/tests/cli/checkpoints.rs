@@ -152,14 +152,6 @@ fn exit_code_85_is_a_failure_unless_it_was_asked_for() {
 }
 
 #[test]
-fn a_task_that_saves_and_exits_with_0_continues() {
-    let node = Home::new().up();
-    let script = format!("test -e $WINDLASS_CHECKPOINT/n || {{ {SAVES}; }}");
-    done(run(&node, "--checkpoint-every 1s", &script));
-    assert_eq!(states(&node), ["checkpointed", "succeeded"]);
-}
-
-#[test]
 fn a_request_waits_for_the_handler_and_for_a_new_daemon() {
     let node = Home::new().up();
     let script = format!("echo early; until [ -e go ]; do sleep 0.05; done; {SAVES}; exit 85");

@@ -376,8 +376,8 @@ fn completion(
         if let Some(order) = &task.prologue {
             prologue::complete(order, files, attempt, outcome);
         }
-        if let Some((request, saving)) = checkpoint.zip(task.checkpoint.as_ref()) {
-            request.complete(outcome, &saving.success_codes, || saving.written_us());
+        if let Some(request) = checkpoint {
+            request.complete(outcome);
         }
         if let Some(masks) = &task.masks {
             masks.check_results(outcome);
