@@ -9,7 +9,7 @@ pub(crate) fn is_variable(name: &str) -> bool {
 /// Whether the name of a variable says that its value is a password or the like.
 pub(crate) fn names_secret(name: &str) -> bool {
     let name = name.to_uppercase();
-    ["PASS", "SECRET", "TOKEN", "KEY", "CREDENTIAL"].iter().any(|word| name.contains(word))
+    ["PASS", "SECRET", "TOKEN", "KEY", "CREDENTIAL", "_PWD"].iter().any(|word| name.contains(word))
 }
 
 /// Whether a variable has a URL with a password, such as `postgres://ann:PASSWORD@db/sales`, and can be a secret.
@@ -40,4 +40,15 @@ pub(crate) fn duration_ms(text: &str, unit_ms: impl Fn(&str) -> Option<f64>) -> 
         rest = after;
     }
     total.map(|ms: f64| ms.round() as u64)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_password_of_mysql_is_a_secret_and_a_directory_is_none() {
+        assert!(names_secret("MYSQL_PWD"));
+        assert!(!names_secret("PWD") && !names_secret("OLDPWD"));
+    }
 }
