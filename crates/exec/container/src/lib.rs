@@ -6,6 +6,7 @@
 //!
 //! It must never call a container gone that may still run.
 
+mod asked;
 pub mod criu;
 mod dump;
 pub mod engine;
@@ -22,6 +23,7 @@ mod state;
 use std::ffi::OsString;
 use std::process::ExitCode;
 
+pub use asked::Asked;
 pub use dump::Handover;
 pub use fork::children_cpu_us;
 pub use handlers::{blocks, handlers};

@@ -99,13 +99,9 @@ impl Processes {
         }
     }
 
-    /// Sends a signal to the topmost of them that handle it. `None` if none does; otherwise whether
-    /// this user may do that.
-    pub(crate) fn signal_handlers(&self, signal: u32) -> Option<bool> {
-        let pids = crate::handlers::handlers(self.all().iter().map(|pid| pid.as_raw_pid()), signal);
-        let handlers = pids.iter().filter_map(|pid| Pid::from_raw(*pid));
-        let sent = handlers.filter(|pid| send(*pid, signal.cast_signed())).count();
-        (!pids.is_empty()).then_some(sent > 0)
+    /// The topmost of them that handle a signal.
+    pub(crate) fn handlers(&self, signal: u32) -> Vec<i32> {
+        crate::handlers::handlers(self.all().iter().map(|pid| pid.as_raw_pid()), signal)
     }
 
     fn has(&self, pid: Pid) -> bool {

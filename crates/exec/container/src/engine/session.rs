@@ -20,9 +20,10 @@ use super::signaling::{HOLD_INTERVAL, Signaler};
 use super::streams::Streams;
 use super::usage::Samples;
 use super::{parts, rights, stop_signal, terminal, traits};
+use crate::asked::Asked;
 use crate::dump::{self, Dumps, NotStored};
 use crate::launch::{Task, cannot};
-use crate::processes::Processes;
+use crate::processes::{Processes, send};
 use crate::signals::{self, Received, Signals};
 use crate::state::EndNote;
 
@@ -53,6 +54,7 @@ struct Session<'a> {
     has_gap: bool,
     /// A checkpoint was asked for, and no process has a handler for its signal yet.
     owes_request: Cell<bool>,
+    asked: Cell<Asked>,
     /// Only for a task that CRIU dumps.
     dumps: Option<Dumps<'a>>,
     /// The dump that has ended the container.
@@ -106,14 +108,16 @@ pub(crate) fn run(task: &Task, end: &EndNote) -> Result<Ending, NotStarted> {
         kernel_log,
         has_gap: false,
         owes_request: Cell::new(false),
+        asked: Cell::default(),
         dumps,
         dumped: Cell::new(None),
     };
 
-    let outcome = match session.restore() {
+    let mut outcome = match session.restore() {
         Some(attached) => session.follow(attached),
         None => session.start()?,
     };
+    session.asked.take().reveal_answer(&mut outcome.ending);
     end.write(outcome.clone());
     Ok(outcome.ending)
 }
@@ -326,10 +330,16 @@ impl Session<'_> {
         }
         let processes = self.processes();
         let signal = self.task.launch.checkpoint_signal;
-        match processes.signal_handlers(signal) {
-            Some(true) => {}
-            None if processes.are_known() => return false,
-            Some(false) | None => self.signaler.signal_main(signal.cast_signed()),
+        let handlers = processes.handlers(signal);
+        if handlers.is_empty() && processes.are_known() {
+            return false;
+        }
+
+        self.asked.set(Asked::watch(&handlers));
+        let pids = handlers.into_iter().filter_map(Pid::from_raw);
+        let sent = pids.filter(|pid| send(*pid, signal.cast_signed())).count();
+        if sent == 0 {
+            self.signaler.signal_main(signal.cast_signed());
         }
         true
     }

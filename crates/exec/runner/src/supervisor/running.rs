@@ -75,6 +75,8 @@ pub(super) struct RunningAttempt {
     /// The signals to send once the tree is frozen.
     pub(super) signals: Vec<(i32, SignalTarget)>,
     pub(super) checkpoint: Option<Box<CheckpointRequest>>,
+    /// Who has got the signal for a checkpoint, unless a shim passes it on.
+    pub(super) asked: container::Asked,
     /// When to stop waiting for the pipes to be closed; set once the tree is gone.
     pub(super) pipes_deadline: Option<u64>,
     /// Its deadline in the timers.
@@ -134,6 +136,7 @@ impl RunningAttempt {
             checkpoint: task
                 .checkpoint
                 .map(|checkpoint| Box::new(CheckpointRequest::new(checkpoint, now))),
+            asked: container::Asked::default(),
             pipes_deadline: None,
             wake_at: None,
             overdue: false,
@@ -323,7 +326,9 @@ impl RunningAttempt {
             let pids = if is_for_shim {
                 Vec::from_iter(container::blocks(self.main_pid, signal).then_some(self.main_pid))
             } else {
-                container::handlers(self.tree.processes(), signal)
+                let handlers = container::handlers(self.tree.processes(), signal);
+                self.asked = container::Asked::watch(&handlers);
+                handlers
             };
             for pid in &pids {
                 // SAFETY: a simple system call.

@@ -46,6 +46,22 @@ pub(crate) fn a_task_continues_from_its_checkpoint(node: &Node, flags: &str) {
     assert_eq!(states(node), ["checkpointed", "checkpointed", "canceled"]);
 }
 
+/// The program's own exit code decides, and not that of the pipe.
+pub(crate) fn a_pipe_does_not_hide_the_answer(node: &Node, flags: &str) {
+    let release = rustix::system::uname().release().to_string_lossy().into_owned();
+    let version = Vec::from_iter(release.split(['.', '-']).map_while(|part| part.parse().ok()));
+    testkit::needs::that(version >= vec![6_u32, 15], "needs Linux 6.15");
+
+    let script = format!("({SAVES}; [ $WINDLASS_ATTEMPT = 2 ] || exit 85) | cat; echo after");
+    done(run(node, &format!("--checkpoint-every 1s {flags}"), &script));
+    assert_eq!(states(node), ["checkpointed", "succeeded"]);
+}
+
+#[test]
+fn a_process_in_a_pipe_continues_after_85_and_has_finished_after_0() {
+    a_pipe_does_not_hide_the_answer(&Home::new().up(), "");
+}
+
 #[test]
 fn a_process_continues_from_its_checkpoint() {
     let node = Home::new().up();

@@ -340,7 +340,13 @@ impl EventLoop {
         self.report_end(
             attempt,
             outcome,
-            Some(completion(attempt, running.task, running.container, running.checkpoint)),
+            Some(completion(
+                attempt,
+                running.task,
+                running.container,
+                running.checkpoint,
+                running.asked,
+            )),
         );
         if let Some(State::Ending(end)) = self.held.get_mut(&attempt) {
             end.timeout_at = running.timeout_at;
@@ -364,8 +370,10 @@ fn completion(
     task: Arc<PreparedTask>,
     container: Option<Contained>,
     checkpoint: Option<Box<CheckpointRequest>>,
+    asked: container::Asked,
 ) -> Completion {
     Box::new(move |outcome: &mut Outcome| {
+        asked.reveal_answer(&mut outcome.ending);
         if let Some(container) = container {
             container.add_results(outcome);
         }

@@ -41,6 +41,7 @@ fn an_image_keeps_the_promises_of_a_process() {
     crate::by_hand::terminals::a_shell_has_a_real_terminal(&node, TOOL);
     crate::by_hand::ports::a_port_inside_is_reached(&node, TOOL);
     crate::checkpoints::a_task_continues_from_its_checkpoint(&node, TOOL);
+    crate::checkpoints::a_pipe_does_not_hide_the_answer(&node, TOOL);
     assert_eq!(engine.containers(), "");
 
     assert_eq!(done(node.windlass(&["run", "--image", "tool"])), "own\n");

@@ -26,6 +26,7 @@ fn a_rootfs_keeps_the_promises_of_a_process() {
     crate::by_hand::terminals::a_shell_has_a_real_terminal(&node, kind);
     crate::by_hand::ports::a_port_inside_is_reached(&node, kind);
     crate::checkpoints::a_task_continues_from_its_checkpoint(&node, kind);
+    crate::checkpoints::a_pipe_does_not_hide_the_answer(&node, kind);
     assert!(!node.home().path().join("root/left").exists());
     assert_eq!(
         done(sh(
