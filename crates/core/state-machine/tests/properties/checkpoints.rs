@@ -5,11 +5,12 @@ use proto::record::{AssignmentExtension, ExtendLeases, SetOutlastMax, command::K
 use state_machine::{Answer, Event, Progress, TaskRun};
 
 use crate::new_cluster;
-use crate::steps::{cancel, drain, hold, lose, move_all, node_id, place, register, report, submit};
+use crate::steps::{
+    CHECKPOINTS, cancel, drain, hold, lose, move_all, node_id, place, register, report, submit,
+};
 use crate::world::World;
 
-/// The flavor of a task with checkpoints, and those that add retries and forbid a loss.
-const CHECKPOINTS: u16 = 32 * 12;
+/// The flavors that add retries and forbid a loss.
 const RETRIES: u16 = 12;
 const FAIL_IF_LOST: u16 = 1;
 

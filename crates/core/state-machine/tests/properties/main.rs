@@ -24,6 +24,7 @@ mod polls;
 mod reboots;
 mod recovered;
 mod refused;
+mod reruns;
 mod steps;
 mod store;
 mod world;

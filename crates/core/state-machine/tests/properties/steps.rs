@@ -10,6 +10,9 @@ use proto::record::{self, command::Kind};
 use state_machine::State;
 use uuid::Uuid;
 
+/// The flavor of a task with checkpoints. Any lower flavor can be added to it.
+pub(crate) const CHECKPOINTS: u16 = 32 * 12;
+
 /// A step. Small numbers select its objects from whatever exists at that time.
 #[derive(Clone, Debug)]
 pub(crate) enum Step {
@@ -119,6 +122,12 @@ pub(crate) enum Step {
         first: u8,
         last: u8,
     },
+    RerunFromCheckpoints {
+        elements: u8,
+        first: u8,
+        flavor: u16,
+        stored: u8,
+    },
     CreateToken {
         which: u8,
         lasts_ms: u16,
@@ -178,6 +187,9 @@ pub(crate) fn step() -> impl Strategy<Value = Step> {
         ],
         1 => (1..12u8, 0..12u8, 0..12u8)
             .prop_map(|(elements, first, last)| Step::Rerun { elements, first, last }),
+        1 => (1..8u8, 0..8u8, 0..CHECKPOINTS, any::<u8>()).prop_map(|(elements, first, flavor, stored)| {
+            Step::RerunFromCheckpoints { elements, first, flavor, stored }
+        }),
         1 => (0..4u8, 0..3u16).prop_map(|(which, lasts)| Step::CreateToken { which, lasts_ms: lasts * 200 }),
         1 => (0..4u8).prop_map(|which| Step::RevokeToken { which }),
         1 => (0..40u8, 0..3u8).prop_map(|(last_run, above)| Step::Recover { last_run, above }),
@@ -358,6 +370,23 @@ pub(crate) fn rerun(elements: u8, first: u8, last: u8) -> Kind {
     let carried_over = vec![record::StateCount { state: "succeeded".into(), count }];
     let task = record::RerunTask { ordinals, carried_over, ..Default::default() };
     again.rerun = Some(record::Rerun { of: 1, tasks: vec![task] });
+    Kind::SubmitJob(again)
+}
+
+/// A rerun of the elements from `first` on. Those with a bit in `stored` continue from a checkpoint.
+pub(crate) fn rerun_from_checkpoints(elements: u8, first: u8, flavor: u16, stored: u8) -> Kind {
+    let first = first % elements;
+    let Kind::SubmitJob(mut again) = rerun(elements, first, elements - 1) else { unreachable!() };
+    let Kind::SubmitJob(own) = submit(elements, 1, 0, CHECKPOINTS + flavor) else { unreachable!() };
+    again.job = own.job;
+
+    let task = &mut again.rerun.as_mut().unwrap().tasks[0];
+    for ordinal in (first..elements).filter(|ordinal| (stored >> *ordinal) & 1 > 0) {
+        // The hashes differ from those of `report`.
+        let tree = vec![200 + ordinal; 32];
+        task.checkpoints
+            .insert(ordinal.into(), proto::job::Artifacts { tree, ..Default::default() });
+    }
     Kind::SubmitJob(again)
 }
 

@@ -8,10 +8,12 @@ use state_machine::snapshot::{Reader, encode};
 use state_machine::{Action, Answer, Assigned, Event, RaisedAlert, State, Timer};
 
 use crate::naive;
+use crate::reruns::Checkpoints;
 use crate::steps::{
     Step, cancel, create_token, drain, end_recovery, hold, keep, lose, pin_image, place, recover,
-    register, reject_unplaceable, release, remove, report, rerun, resume, revoke_token,
-    set_condition, set_member, set_member_key, set_priority, submit, update_run, with_old_key,
+    register, reject_unplaceable, release, remove, report, rerun, rerun_from_checkpoints, resume,
+    revoke_token, set_condition, set_member, set_member_key, set_priority, submit, update_run,
+    with_old_key,
 };
 use crate::store::{Store, created};
 
@@ -29,6 +31,7 @@ pub(crate) struct World {
     pub(crate) clock: LeaderClock,
     pub(crate) ended: BTreeSet<(RunId, u32)>,
     pub(crate) store: Store,
+    pub(crate) checkpoints: Checkpoints,
     /// The number of audited changes by action.
     pub(crate) changes: BTreeMap<Action, u64>,
     pub(crate) fences: BTreeMap<(RunId, u32), (u64, u32)>,
@@ -73,6 +76,7 @@ impl World {
         let applied = self.state.apply(self.index, (1, 1), &batch);
         let kind = batch.commands[0].kind.as_ref().unwrap();
         self.store.execute(kind, &applied.events, &self.state);
+        self.checkpoints.check(kind, &applied.events, &self.state);
         if self.index.is_multiple_of(5) {
             self.store.check(&self.state);
         }
@@ -277,6 +281,9 @@ impl World {
                 Some(Kind::AdvanceTime(record::AdvanceTime::default()))
             }
             Step::Rerun { elements, first, last } => Some(rerun(elements, first, last)),
+            Step::RerunFromCheckpoints { elements, first, flavor, stored } => {
+                Some(rerun_from_checkpoints(elements, first, flavor, stored))
+            }
             Step::CreateToken { which, lasts_ms } => Some(create_token(which, lasts_ms)),
             Step::RevokeToken { which } => Some(revoke_token(which)),
             Step::Recover { last_run, above } => Some(recover(&self.state, last_run, above)),
