@@ -2,6 +2,7 @@
 
 use model::definition::AlertKind;
 use model::{JobDefinition, Parent, RunId, Source, Trigger};
+use proptest::prelude::*;
 use proto::record::{self, command::Kind};
 use state_machine::State;
 
@@ -43,8 +44,9 @@ fn end(state: &mut State, run: u64, how: u8) {
     execute(state, ended);
 }
 
-/// Starts run 1 with a child and a grandchild, of which the last fails. Returns the kinds and summaries of all messages.
-fn after_failed_grandchild(definition: &JobDefinition, is_tick: bool) -> Vec<String> {
+/// Starts run 1 with a child, a grandchild and so on, which end as given before it succeeds. Returns the kinds and
+/// summaries of all messages.
+fn after_descendants(definition: &JobDefinition, is_tick: bool, ends: &[u8]) -> Vec<String> {
     let mut world = World::with_job(definition);
     world.accept(set_default("ops", true));
     let mut by_hand = definition.clone();
@@ -57,11 +59,13 @@ fn after_failed_grandchild(definition: &JobDefinition, is_tick: bool) -> Vec<Str
 
     let mut state = world.state;
     start(&mut state, first);
-    start_child(&mut state, 1);
-    start_child(&mut state, 2);
-    end(&mut state, 3, FAILURE);
-    end(&mut state, 2, SUCCESS);
-    let mut state = restored(&state, 100);
+    for parent in 1..=ends.len() {
+        start_child(&mut state, parent as u64);
+    }
+    for (at, how) in ends.iter().enumerate().rev() {
+        end(&mut state, at as u64 + 2, *how);
+        state = restored(&state, 100);
+    }
     end(&mut state, 1, SUCCESS);
     state.webhooks().after(0).map(|one| format!("{}: {}", one.kind, one.summary)).collect()
 }
@@ -77,10 +81,26 @@ fn a_failure_below_a_successful_run_is_told_once_unless_it_is_allowed() {
     for is_tick in [true, false] {
         for definition in [&silent, &telling] {
             assert_eq!(
-                after_failed_grandchild(definition, is_tick),
+                after_descendants(definition, is_tick, &[SUCCESS, FAILURE]),
                 ["failed: run 1 succeeded, but run 3 below it failed"]
             );
         }
-        assert_eq!(after_failed_grandchild(&allowing, is_tick), [""; 0]);
+        assert_eq!(after_descendants(&allowing, is_tick, &[SUCCESS, FAILURE]), [""; 0]);
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 50, ..ProptestConfig::default() })]
+
+    #[test]
+    fn the_nearest_failure_below_a_run_is_told_at_any_depth(
+        is_tick in any::<bool>(),
+        ends in prop::collection::vec(prop::sample::select(vec![SUCCESS, SUCCESS, FAILURE]), 1..4),
+    ) {
+        let nearest = ends.iter().position(|how| *how == FAILURE);
+        let expected =
+            nearest.map(|at| format!("failed: run 1 succeeded, but run {} below it failed", at + 2));
+        let told = after_descendants(&with_children(nightly(|_| {})), is_tick, &ends);
+        prop_assert_eq!(told, Vec::from_iter(expected));
     }
 }

@@ -9,6 +9,7 @@ mod locks;
 mod overlap;
 mod pauses;
 mod random;
+mod random_alerts;
 mod rewinds;
 mod run_alerts;
 mod schedules;

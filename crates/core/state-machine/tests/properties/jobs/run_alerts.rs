@@ -4,6 +4,7 @@ use model::definition::AlertKind::{self, Failed, Succeeded};
 use model::definition::{Alert, AlertTarget};
 use model::job::alerts::Format;
 use model::{JobDefinition, RunId, level};
+use proptest::prelude::*;
 use proto::record::{self, EndWebhook, command::Kind};
 use state_machine::Answer;
 
@@ -162,5 +163,34 @@ fn the_repair_of_a_tick_starts_the_next_job_once() {
         world.accept(backfill([1]));
         world.end(4, SUCCESS);
         assert_eq!(world.live_runs(), after_repeat);
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 50, ..ProptestConfig::default() })]
+
+    #[test]
+    fn the_next_job_starts_whenever_a_tick_turns_into_a_success(
+        ticks in any::<[bool; 3]>(),
+        backfills in prop::collection::vec((0..3usize, any::<bool>()), 1..12),
+    ) {
+        let chained = nightly(|schedule| schedule.alerts = vec![alert(Succeeded, "job:next")]);
+        let mut world = World::with_job(&chained);
+        world.accept(apply(&job("next")));
+
+        let mut results: [Option<bool>; 3] = [None; 3];
+        let mut expected = 0;
+        for (at, succeeds) in ticks.into_iter().enumerate().chain(backfills) {
+            let second = at as u64 + 1;
+            let before = results[at].replace(succeeds);
+            if before.is_none() {
+                world.tick([second]);
+            } else {
+                world.accept(backfill([second]));
+            }
+            world.end(world.state.last_run().0, if succeeds { SUCCESS } else { FAILURE });
+            expected += usize::from(succeeds && before != Some(true));
+            prop_assert_eq!(world.live_runs().len(), expected);
+        }
     }
 }

@@ -2,6 +2,7 @@
 
 use model::definition::{AlertKind, IncomingWebhook, ParamSpec, ParamType, Watch};
 use model::{JobDefinition, JobSpec, RunId, TaskSpec, level};
+use proptest::prelude::*;
 use proto::job::TriggerEvent;
 use proto::record::{ChangeTriggers, Delivery, Look, SubmitJob, change_triggers, command::Kind};
 use state_machine::Answer;
@@ -202,4 +203,38 @@ fn a_recovery_names_the_keys_that_have_failed_until_they_are_repaired() {
     world.end(5, SUCCESS);
     let triggers = world.state.triggers().values().next().unwrap();
     assert!(triggers.failed_keys.iter().map(|failed| failed.run).eq([3]));
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 50, ..ProptestConfig::default() })]
+
+    #[test]
+    fn a_key_counts_as_failed_until_any_run_of_it_succeeds(
+        of_watch in any::<[bool; 3]>(),
+        by_hand in prop::collection::vec((0..3u64, any::<bool>()), 0..8),
+    ) {
+        let mut world = after_three_keys();
+        let mut jobs = Vec::new();
+        let mut failed = Vec::new();
+        for (run, succeeds) in (2..=4u64).zip(of_watch) {
+            let spec = JobSpec::clone(&world.state.run(RunId(run)).unwrap().spec);
+            jobs.push(proto::encode_job(&JobSpec { actor: "user:ann".into(), ..spec }));
+            world.end(run, if succeeds { SUCCESS } else { FAILURE });
+            if !succeeds {
+                failed.push(run);
+            }
+        }
+
+        for (key, succeeds) in by_hand {
+            let job = jobs[key as usize].clone();
+            world.accept(Kind::SubmitJob(SubmitJob { job, ..SubmitJob::default() }));
+            world.end(world.state.last_run().0, if succeeds { SUCCESS } else { FAILURE });
+            if succeeds {
+                failed.retain(|run| *run != key + 2);
+            }
+            let read = restored(&world.state, 100);
+            let keys = read.triggers().values().flat_map(|triggers| &triggers.failed_keys);
+            prop_assert_eq!(Vec::from_iter(keys.map(|key| key.run)), failed.clone());
+        }
+    }
 }
