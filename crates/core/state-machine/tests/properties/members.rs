@@ -1,7 +1,10 @@
 //! Members are admitted with a join token, may repeat the request, and are revoked when they are
 //! removed.
 
+use std::collections::BTreeSet;
+
 use model::level;
+use proptest::prelude::*;
 use proto::record::set_member_key::{AfterExpiry, FormerWorker};
 use proto::record::{self, command::Kind};
 use state_machine::{Answer, Members, Refusal};
@@ -210,4 +213,49 @@ fn no_worker_is_remembered_below_its_level() {
     world.apply_at(level::FORMER_WORKERS - 1, recover(&world.state, 0, 1), (1, 1));
     assert!(world.state.is_recovering());
     assert_eq!(world.state.members().former_workers().count(), 0);
+}
+
+#[derive(Clone, Copy, Debug)]
+enum WorkerStep {
+    Recover,
+    Remove(u8),
+    ComeBack(u8),
+}
+
+fn worker_step() -> impl Strategy<Value = WorkerStep> {
+    prop_oneof![
+        2 => Just(WorkerStep::Recover),
+        1 => (3..7u8).prop_map(WorkerStep::Remove),
+        4 => (1..8u8).prop_map(WorkerStep::ComeBack),
+    ]
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 50, ..ProptestConfig::default() })]
+
+    #[test]
+    fn a_worker_comes_back_once_after_each_recovery_until_it_is_removed(
+        steps in prop::collection::vec(worker_step(), 1..30),
+    ) {
+        let mut world = with_workers();
+        let mut workers = BTreeSet::from([3, 4, 5]);
+        let mut away: BTreeSet<u8> = BTreeSet::new();
+        for (step, key) in steps.into_iter().zip(30u8..) {
+            match step {
+                WorkerStep::Recover => {
+                    world.apply(recover(&world.state, 0, 1), (1, 1));
+                    world.apply(set_member(0, true), (1, 1));
+                    away.clone_from(&workers);
+                }
+                WorkerStep::Remove(node) => {
+                    world.apply(remove(&world.state, node, true, false), (1, 1));
+                    workers.remove(&node);
+                    away.remove(&node);
+                }
+                WorkerStep::ComeBack(node) => {
+                    prop_assert_eq!(comes_back(&mut world, node, key), away.remove(&node));
+                }
+            }
+        }
+    }
 }
