@@ -3,10 +3,10 @@
 //! Neither shows whose run it selects, so neither may lead a caller to act on a colleague's run by mistake.
 
 use history::{History, Lookup, RunFilter};
-use model::definition::LOOK_LABEL;
+use model::definition::MANUAL_ORIGIN;
 use model::selector::TaskSelector;
 use model::{
-    Hinted, JobId, Missing, Observer, Purpose, Refused, RunId, RunSelector, Selector, Sight,
+    Actor, Hinted, JobId, Missing, Observer, Purpose, Refused, RunId, RunSelector, Selector, Sight,
 };
 use prost::Message;
 
@@ -15,6 +15,8 @@ use crate::{NamedRuns, View, resolve};
 
 /// The most ended runs that are fetched in one step.
 const PAGE_MAX: usize = 1_000;
+/// The most ended runs that `last` looks through. Schedules may have started millions.
+const SEARCHED_MAX: usize = 100_000;
 
 /// The selector with the number of the run that it means to the observer. A bare name is read in `namespace`.
 pub fn locate(
@@ -140,7 +142,7 @@ fn no_run_of(view: &View, observer: &Observer, id: &JobId) -> Refused {
     )
 }
 
-/// The observer's own latest run.
+/// The latest run that the observer has submitted.
 fn last_run(view: &View, history: &History, observer: &Observer) -> Result<RunId, Refused> {
     let newest = view.state.last_run();
     let active = last_active(view, observer);
@@ -157,8 +159,13 @@ fn last_run(view: &View, history: &History, observer: &Observer) -> Result<RunId
         return Err(copy_pending_error());
     }
     latest.ok_or_else(|| {
-        Refused::not_found(Missing::Run, format!("`{}` has no run yet", observer.owner))
+        no_last_run(format!("`{}` has no run yet that was submitted by hand", observer.owner))
     })
+}
+
+fn no_last_run(message: String) -> Refused {
+    let hint = "`last` means only runs that you have submitted; give a number, or a job's name";
+    Refused::NotFound(Missing::Run, Hinted::new(message, hint))
 }
 
 fn last_active(view: &View, observer: &Observer) -> Option<RunId> {
@@ -172,8 +179,7 @@ fn last_active(view: &View, observer: &Observer) -> Option<RunId> {
             let job = &run.spec;
             observer.owner == job.owner
                 && observer.of_run(&job.owner, &job.namespace, &job.name) != Sight::Nothing
-                && !is_look(&job.labels)
-                && !observer.is_colleague(&job.actor)
+                && has_submitted(observer, &job.actor, &job.origin)
         })
     })
 }
@@ -190,13 +196,19 @@ fn last_ended(
     // The first run is usually the right one, so the pages begin small and double.
     let mut page_size = 1;
     let mut before = RunId::MAX;
+    let mut searched = 0;
     while before > after {
+        if searched >= SEARCHED_MAX {
+            return Err(no_last_run(format!(
+                "you have submitted none of the latest {SEARCHED_MAX} runs of `{owner}`"
+            )));
+        }
+
         let page = history.list(&filter, before, page_size);
         for head in page.heads.iter().take_while(|head| head.run > after) {
             let job = &head.profile;
             if observer.of_run(owner, &job.namespace, &job.name) != Sight::Nothing
-                && !is_look(&job.labels)
-                && !is_by_colleague(history, observer, head.run)?
+                && has_submitted_ended(history, observer, head.run)?
             {
                 return Ok(Some(head.run));
             }
@@ -204,28 +216,45 @@ fn last_ended(
 
         let Some(next) = page.next else { break };
         before = next;
+        searched += page.heads.len();
         page_size = (2 * page_size).min(PAGE_MAX);
     }
     Ok(None)
 }
 
-/// The looks of watches come and go.
-fn is_look(labels: &[(String, String)]) -> bool {
-    labels.iter().any(|(key, _)| key == LOOK_LABEL)
+/// Whether a run of the observer's owner is one that they have asked for. Any other may appear between
+/// their submission and their next command.
+fn has_submitted(observer: &Observer, actor: &str, origin: &str) -> bool {
+    let author = Actor::parse(actor);
+    if let Some(own) = observer.run {
+        return author == Actor::Run(own);
+    }
+    match author {
+        Actor::Schedule => origin == MANUAL_ORIGIN,
+        Actor::Other(_) => !observer.is_colleague(actor),
+        _ => false,
+    }
 }
 
-/// The field `actor` of an encoded job. Decoding this skips the tasks, of which there may be 100,000.
+/// Two fields of an encoded job. Decoding this skips the tasks, of which there may be 100,000.
 #[derive(Message)]
-struct ActorOfJob {
+struct AuthorOfJob {
     #[prost(string, tag = "4")]
     actor: String,
+    #[prost(string, tag = "5")]
+    origin: String,
 }
 
-fn is_by_colleague(history: &History, observer: &Observer, run: RunId) -> Result<bool, Refused> {
-    if observer.actor.is_none() {
-        return Ok(false);
-    }
-    let Lookup::Found(job) = history.job(run) else { return Err(damaged(run)) };
-    let job = ActorOfJob::decode(&*job).map_err(|_| damaged(run))?;
-    Ok(observer.is_colleague(&job.actor))
+fn has_submitted_ended(
+    history: &History,
+    observer: &Observer,
+    run: RunId,
+) -> Result<bool, Refused> {
+    let job = match history.job(run) {
+        Lookup::Found(job) => job,
+        Lookup::NotFound => return Ok(false),
+        Lookup::Damaged => return Err(damaged(run)),
+    };
+    let job = AuthorOfJob::decode(&*job).map_err(|_| damaged(run))?;
+    Ok(has_submitted(observer, &job.actor, &job.origin))
 }

@@ -25,6 +25,9 @@ use crate::job::{Fault, JobSpec, SecretRef, TaskSpec, alerts};
 use crate::period::PeriodKind;
 use references::Values;
 
+/// The origin of a run that `schedule run` has started. Its actor is the schedule, as for a tick.
+pub const MANUAL_ORIGIN: &str = "schedule run";
+
 /// A job with its parameters and schedules.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct JobDefinition {

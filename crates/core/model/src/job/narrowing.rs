@@ -1,6 +1,7 @@
 //! How a token or a person is narrowed within their role, and what they then see of a run or a job.
 
 use super::id::JobId;
+use crate::ids::RunId;
 use crate::named_enum;
 use crate::rare::shared_default;
 
@@ -71,6 +72,8 @@ pub struct Observer {
     pub owner: String,
     /// Their name as the author of a run, if colleagues may submit with the same owner.
     pub actor: Option<String>,
+    /// The run of the task that they are.
+    pub run: Option<RunId>,
     /// What is kept from them.
     pub narrowing: Narrowing,
 }

@@ -29,7 +29,7 @@ mod waits;
 
 use std::sync::Arc;
 
-use model::definition::AlertKind;
+use model::definition::{AlertKind, MANUAL_ORIGIN};
 use model::{
     Actor, JobDefinition, JobId, JobSpec, RunId, ScheduleId, ScheduleSpec, Source, TickOutcome,
     TickRecord, TickResult, Trigger, instant, level,
@@ -145,7 +145,11 @@ impl Scheduler<'_> {
             period: pending.period,
             nodes: Vec::new(),
         };
-        with_authors_rights(self.state, &self.version, job, source)
+        let mut job = with_authors_rights(self.state, &self.version, job, source)?;
+        if pending.trigger == Trigger::Manual && self.context.level >= level::SAFE_DEFAULTS {
+            MANUAL_ORIGIN.clone_into(&mut job.origin);
+        }
+        Ok(job)
     }
 
     /// The job with the parameters for a tick.

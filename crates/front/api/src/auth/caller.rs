@@ -157,7 +157,8 @@ impl Caller {
             _ => None,
         };
 
-        Observer { owner, actor, narrowing }
+        let run = self.task.as_ref().map(|parent| parent.attempt.element.run);
+        Observer { owner, actor, run, narrowing }
     }
 
     /// The caller of a request that names its actor, which counts only with the data directory's token.

@@ -215,6 +215,28 @@ fn last_is_the_own_run_also_with_a_shared_owner() {
 }
 
 #[test]
+fn last_skips_what_ticks_triggers_and_tasks_have_started() {
+    let mut world = World::new();
+    for (actor, origin) in [
+        ("user:ann", "cli"),
+        ("schedule", model::definition::MANUAL_ORIGIN),
+        ("run:1", "cli"),
+        ("schedule", "schedule"),
+        ("webhook", "webhook"),
+        ("run:2", "cli"),
+    ] {
+        world.submit(&JobSpec { actor: actor.into(), origin: origin.into(), ..ad_hoc("ann") });
+    }
+
+    let task = Observer { run: Some(RunId(1)), ..observer("ann") };
+    for run in [6, 4, 3, 2, 5, 1] {
+        finish(&mut world, run, 0);
+        assert_eq!(by_purpose(&world, &observer("ann"), &RunSelector::Last), [Some(2); 3]);
+        assert_eq!(by_purpose(&world, &task, &RunSelector::Last), [Some(3); 3]);
+    }
+}
+
+#[test]
 fn a_name_selects_a_colleagues_run_only_where_no_mistake_is_likely() {
     let name = RunSelector::Name("backup".into());
     let of = |world: &World, owner| by_purpose(world, &observer(owner), &name);

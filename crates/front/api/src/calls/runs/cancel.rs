@@ -1,5 +1,6 @@
 //! The call that cancels runs, or parts of them.
 
+use model::{RunSelector, Selector};
 use node_services::Refused;
 use proto::api::{CancelRequest, CancelResponse, Canceled};
 
@@ -23,7 +24,9 @@ impl Service {
 
         let control = selection.run_control();
         let cancel = |Located { given, id }| async move {
-            Ok(Canceled { id: given, ..control.cancel(&id, cause.clone(), force).await? })
+            let canceled = control.cancel(&id, cause.clone(), force).await?;
+            let is_last = Selector::parse(&given).is_ok_and(|it| it.run == RunSelector::Last);
+            Ok(Canceled { id: if is_last { id } else { given }, ..canceled })
         };
         let Changed { done, refused, other_owners } = selection.change_each(cancel).await?;
         Ok(CancelResponse { canceled: done, other_owners, refused })

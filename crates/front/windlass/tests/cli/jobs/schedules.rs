@@ -234,3 +234,13 @@ fn a_command_does_not_replace_the_job_of_another_node() {
     }
     assert!(done(register("--on alpha -- false")).contains("updated to version 3"));
 }
+
+#[test]
+fn last_is_a_run_on_request_but_not_that_of_a_tick() {
+    let node = Home::new().up();
+    done(line(&node, "run --cron @yearly --name long -- sleep 600"));
+    assert_eq!(done(line(&node, "schedule run long")).trim(), "1");
+    done(line(&node, "run --every 1s --name tick -- true"));
+    until(|| line(&node, "status 2").0.status.success().then_some(()));
+    assert!(done(line(&node, "cancel last")).starts_with("1: "));
+}
