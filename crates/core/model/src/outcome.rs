@@ -8,6 +8,9 @@ use crate::results::Results;
 use crate::state::TaskState;
 use crate::usage::{Oom, Usage};
 
+/// The last line on the stderr of an attempt whose exit code says nothing about the work that was cut short.
+pub const LEFTOVERS_ENDED: &str = "windlass: processes that the task had left running were ended; `wait` for them if their work matters\n";
+
 /// How an attempt ended, as observed from outside.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Ending {

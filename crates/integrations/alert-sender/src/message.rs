@@ -31,6 +31,14 @@ impl Message {
         }
     }
 
+    /// Quotes the last lines of both streams instead, so that neither displaces the other. Only a mail has room for that.
+    #[must_use]
+    pub fn with_streams(self, stdout: &str, stderr: &str) -> Message {
+        let ends = [stdout, stderr].map(last_lines);
+        let output = Vec::from_iter(ends.into_iter().filter(|end| !end.is_empty())).join("\n\n");
+        Message { output, ..self }
+    }
+
     /// The last lines of the output, as a terminal would show them.
     pub fn output(&self) -> &str {
         &self.output
@@ -65,7 +73,11 @@ fn start(mut text: String, bytes_max: usize) -> String {
 
 fn last_lines(output: &str) -> String {
     let shown = |line: &str| printable(line.trim_end().rsplit('\r').next().unwrap_or_default());
-    let mut lines = Vec::from_iter(output.trim_end().lines().rev().take(LINES_MAX).map(shown));
+    let mut rest = output.trim_end().lines().rev();
+    let mut lines = Vec::from_iter(rest.by_ref().take(LINES_MAX).map(shown));
+    if rest.next().is_some() {
+        lines.push("…".to_owned());
+    }
     lines.reverse();
     let text = lines.join("\n");
     match text.len() {
@@ -82,7 +94,7 @@ mod tests {
     fn output_is_the_end_of_what_a_terminal_would_show() {
         assert_eq!(last_lines("5%\r100%\r\n\x1b[1;31merror\x1b[0m:\0x\n\n"), "100%\nerror: x");
         let numbers = String::from_iter((1..=99).map(|number| format!("{number}\n")));
-        assert!(last_lines(&numbers).starts_with("80\n"));
+        assert!(last_lines(&numbers).starts_with("…\n80\n"));
         let long = last_lines(&("ä".repeat(5_000) + "end"));
         assert!(long.len() <= OUTPUT_BYTES_MAX && long.ends_with("äend"));
     }

@@ -1,10 +1,11 @@
-//! Finds what has failed in the run of an alert, and what it has last written: to stderr, or else to stdout.
+//! Finds what has failed in the run of an alert, and what it has last written.
 //! For `printed`, it finds what an element has written.
 
 use std::time::Duration;
 
 use model::TaskState;
 use model::job::alerts::AlertKind;
+use model::outcome::LEFTOVERS_ENDED;
 use node_services::query::{ElementStatus, Item, RunDetail};
 use node_services::{Handle, Streams};
 use proto::record::Webhook;
@@ -22,7 +23,10 @@ const FAILED: [TaskState; 4] =
 pub(super) struct Cause {
     /// Lines about the element.
     pub(super) details: Vec<String>,
+    /// For a receiver that has room for one quote.
     pub(super) output: String,
+    pub(super) stdout: String,
+    pub(super) stderr: String,
 }
 
 pub(super) async fn find(handle: &Handle, alert: &Webhook) -> Cause {
@@ -48,14 +52,26 @@ async fn fill(cause: &mut Cause, handle: &Handle, alert: &Webhook) -> Option<()>
 
     let failed = failed?;
     let id = format!("{}#{}", failed.id, failed.attempts.last()?.number);
-    for streams in [Streams::Stderr, Streams::Both] {
-        let end = handle.runs().end_of_output(&id, streams, BYTES_MAX).await.ok()?;
-        cause.output = String::from_utf8_lossy(&end).into_owned();
-        if !cause.output.trim().is_empty() {
-            break;
-        }
-    }
+    read_streams(cause, handle, &id).await?;
+    let telling = if cause.stderr.trim().is_empty() { &cause.stdout } else { &cause.stderr };
+    cause.output.clone_from(telling);
     Some(())
+}
+
+/// Reads the end of each stream of an attempt. The note on leftover processes becomes a detail.
+async fn read_streams(cause: &mut Cause, handle: &Handle, id: &str) -> Option<()> {
+    cause.stderr = end_of(handle, id, Streams::Stderr).await?;
+    if let Some(length) = cause.stderr.strip_suffix(LEFTOVERS_ENDED).map(str::len) {
+        cause.stderr.truncate(length);
+        cause.details.push("processes that it had left running were ended".to_owned());
+    }
+    cause.stdout = end_of(handle, id, Streams::Stdout).await?;
+    Some(())
+}
+
+async fn end_of(handle: &Handle, id: &str, streams: Streams) -> Option<String> {
+    let end = handle.runs().end_of_output(id, streams, BYTES_MAX).await.ok()?;
+    Some(String::from_utf8_lossy(&end).into_owned())
 }
 
 /// Quotes both streams of the first attempt that has written anything.
@@ -69,9 +85,8 @@ async fn fill_printed(cause: &mut Cause, handle: &Handle, alert: &Webhook) -> Op
         })?;
         Some(format!("{}#{}", element.id, printed.number))
     })?;
-    let end = handle.runs().end_of_output(&id, Streams::Both, BYTES_MAX).await.ok()?;
-    cause.output = String::from_utf8_lossy(&end).into_owned();
-    Some(())
+    cause.output = end_of(handle, &id, Streams::Both).await?.replace(LEFTOVERS_ENDED, "");
+    read_streams(cause, handle, &id).await
 }
 
 /// The lines that describe a run in an alert. Messages are short, so each line is truncated, and

@@ -40,7 +40,10 @@ impl Sender<'_> {
             AlertTarget::Mail { address, output } => {
                 let server = mail::server_for(self.state, &address).map_err(Error::Permanent)?;
                 let server = mail::connection(server, |secret| self.open(secret))?;
-                let message = self.message(output);
+                let mut message = self.message(false);
+                if output {
+                    message = message.with_streams(&self.cause.stdout, &self.cause.stderr);
+                }
                 alert_sender::mail::send(&server, self.mail_tokens, &address, &self.id(), &message)
                     .await
             }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use model::outcome::LEFTOVERS_ENDED;
 use model::{Attempt, Ending, Outcome, StopCause, Usage};
 use proto::supervisor::{StalledFiles, from_supervisor::Kind as Event};
 use rustix::event::epoll::EventFlags;
@@ -26,9 +27,6 @@ const PIPES_US: u64 = 2_000_000;
 const REAPS_PER_TURN: usize = 256;
 /// How often to look for orphans where that means reading all of `/proc`.
 const REAP_ORPHANS_US: u64 = 200_000;
-/// The last line of an attempt whose exit code says nothing about the work that was cut short.
-const LEFTOVERS_ENDED: &[u8] =
-    b"windlass: processes that the task had left running were ended; `wait` for them if their work matters\n";
 
 impl EventLoop {
     /// Reaps every child that has ended.
@@ -333,7 +331,12 @@ impl EventLoop {
             outcome.stdout_masked = stdout.has_masked;
         }
         if cut && running.stopped.is_none() {
-            self.writer.append(attempt, Stream::Stderr, outcome.ended_us, LEFTOVERS_ENDED);
+            self.writer.append(
+                attempt,
+                Stream::Stderr,
+                outcome.ended_us,
+                LEFTOVERS_ENDED.as_bytes(),
+            );
             outcome.output_bytes += LEFTOVERS_ENDED.len() as u64;
         }
 

@@ -50,6 +50,17 @@ fn a_mail_says_what_has_failed_and_output_adds_no_header() {
 }
 
 #[test]
+fn a_mail_quotes_the_end_of_each_stream_and_marks_a_cut() {
+    let node = Home::new().up();
+    let smtp = with_mail(&node);
+    let script = "echo error | tr a-z A-Z >&2; seq 130; sleep 600 >/dev/null 2>&1 & exit 1";
+    node.windlass(&["run", "--on-failure", "ann@example.org", "--", "sh", "-c", script]);
+    let mail = smtp.mails(1).remove(0);
+    let text = mail["text"].as_str().unwrap().replace('\r', "");
+    assert!(text.contains("…\n111\n") && text.contains("130\n\nERROR\n\n"), "{text}");
+}
+
+#[test]
 fn mail_needs_a_server_an_allowed_domain_and_a_trusted_certificate() {
     let node = Home::new().up();
     refused(line(&node, "run --on-failure ann@example.org -- true"), "windlass alert mail-server");
