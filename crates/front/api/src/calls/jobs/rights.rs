@@ -100,7 +100,9 @@ fn assign_owner_and_user(
 }
 
 fn rename_hint(other: &str) -> String {
-    format!("give yours another name, with `--name {other}` or `name: {other}` in its file")
+    format!(
+        "give yours another name, with `--prefix` for a crontab, or else `--name {other}` or `name: {other}` in its file"
+    )
 }
 
 /// The fault of a registered job that sets a field which only a single run may have.

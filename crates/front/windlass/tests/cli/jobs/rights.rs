@@ -187,6 +187,7 @@ fn an_operator_replaces_the_job_of_another_owner_only_by_its_owner_or_source() {
         "run --cron @yearly --name j -- true",
     ] {
         refused(operator(change), "`name: j-operator` in its file; to replace theirs");
+        refused(operator(change), "`--prefix` for a crontab");
         refused(line(&node, change), "`windlass apply --owner bob`");
     }
     refused(cy("apply job.yaml --owner bob --source repo"), "another user");
