@@ -275,6 +275,7 @@ impl Outline for Outcome {
             cpu_us,
             memory_peak_bytes,
             usage,
+            output_bytes: self.output_bytes,
             ..Outcome::from_ending(ending)
         }
     }
@@ -409,5 +410,16 @@ impl Outline for api::TickStatus {
             record.detail.clear();
         }
         api::TickStatus { record, run_state, run_waits_for, repaired_by, state, result }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn hidden_output_keeps_its_size() {
+        let outcome = Outcome { output_bytes: 6, ..Outcome::from_ending(Ending::Gone) };
+        assert_eq!(outcome.outline(Sight::Outline).output_bytes, 6);
     }
 }
