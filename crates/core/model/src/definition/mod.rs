@@ -28,6 +28,9 @@ use references::Values;
 /// The origin of a run that `schedule run` has started. Its actor is the schedule, as for a tick.
 pub const MANUAL_ORIGIN: &str = "schedule run";
 
+/// The reason of the versions that `run` registers. Nothing else that is stored tells them from those of files.
+pub const REASON_OF_RUN: &str = "run with a schedule";
+
 /// A job with its parameters and schedules.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct JobDefinition {

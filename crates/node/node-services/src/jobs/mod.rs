@@ -4,6 +4,7 @@ mod backfill;
 mod moves;
 mod outlook;
 mod overrides;
+mod pins;
 mod schedules;
 pub mod sources;
 mod waits;
@@ -195,6 +196,7 @@ impl Jobs<'_> {
                 faults.extend(past_times(view, definition));
                 faults.extend(overrides::dropped(view, definition));
                 faults.extend(faults_if_new(view, definition));
+                faults.extend(pins::dropped(view, definition));
             }
             for fault in faults {
                 all.push(Fault { field: format!("jobs[{at}].{}", fault.field), ..fault });

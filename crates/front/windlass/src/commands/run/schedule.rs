@@ -5,10 +5,11 @@ use std::collections::BTreeSet;
 use calendar::Zone;
 use clap_complete::ArgValueCandidates;
 use client::Client;
-use model::definition::{Alert, CatchUp, CatchUpPolicy, Overlap, Timing};
+use model::definition::{Alert, CatchUp, CatchUpPolicy, Overlap, REASON_OF_RUN, Timing};
 use model::job::Fault;
 use model::{JobDefinition, JobSpec, ScheduleSpec, text};
-use proto::api::AppliedJob;
+use proto::api::{AppliedJob, GetJobRequest};
+use serde_json::Value;
 use timetable::{Timetable, Zones};
 use tonic::Status;
 
@@ -23,7 +24,7 @@ use crate::{job_file, zone};
 pub(super) struct ScheduleArgs {
     /// Register a job that runs at the times of EXPR: `'30 2 * * *'`
     ///
-    /// It needs `--name`, and replaces your job of that name, unless that is pinned to other nodes. `windlass help schedules` explains the syntax.
+    /// It needs `--name`, and replaces your job of that name, unless that is pinned to other nodes, or would lose settings of its job file. `windlass help schedules` explains the syntax.
     #[arg(long, value_name = "EXPR", group = "timing")]
     cron: Option<String>,
     /// Register a job that runs at this interval: `90s`
@@ -126,10 +127,13 @@ pub(super) async fn register(
     let words = in_words(&definition);
     let tied = jobfile::tied_task_warning(&definition, "add `--pending-timeout TIME`");
 
-    let registration = Registration { definitions: vec![definition], ..Registration::default() };
+    let reason = REASON_OF_RUN.to_owned();
+    let registration =
+        Registration { definitions: vec![definition], reason, ..Registration::default() };
     let failed = |status: Status| registration.failure(client, &status, |_, fault| by_flag(fault));
     let plan = Registration { dry_run: true, ..registration.clone() };
     for planned in plan.send(client).await.map_err(failed)? {
+        require_no_loss(client, &planned).await?;
         require_same_nodes(planned, &registration.definitions[0])?;
     }
     let applied = registration.send(client).await.map_err(failed)?;
@@ -142,6 +146,55 @@ pub(super) async fn register(
         out::note(format!("it runs {words}"));
     }
     Ok(0)
+}
+
+/// A command must not strip a job of what its file has set, such as alerts and a deadline.
+///
+/// Refusing every job that `run` has not made would be simpler, but the versions of 0.3.0 do not say what made them.
+async fn require_no_loss(client: &Client, planned: &AppliedJob) -> Result<(), Failure> {
+    let as_file = |job: proto::job::Definition| {
+        JobDefinition::try_from(job).ok().map(|job| jobfile::to_value(&job))
+    };
+    let before = planned.before.clone().and_then(as_file);
+    let after = planned.after.clone().and_then(as_file);
+    let lost = before.zip(after).map(|(before, after)| lost_keys("", &before, &after));
+    let Some(lost) = lost.filter(|keys| !keys.is_empty()) else { return Ok(()) };
+
+    let id = &planned.job;
+    let answer = client.jobs().get_job(GetJobRequest { job: id.clone() }).await;
+    let answer = answer.map_err(|status| client.failure(&format!("look for `{id}`"), &status))?;
+    let current = answer.into_inner().versions.into_iter().next().unwrap_or_default();
+    if current.because.unwrap_or_default().reason == REASON_OF_RUN {
+        return Ok(());
+    }
+
+    let lost = lost.join("`, `");
+    let message = format!("the job `{id}` would lose `{lost}`; nothing is registered");
+    Err(Failure::new(message).hint(format!(
+        "edit and apply its file, which `windlass job show {id}` prints; or give another `--name`, or first remove it with `windlass job rm {id}`"
+    )))
+}
+
+/// The keys of a job file, at `key` or below it, that have no value afterwards, or fewer.
+fn lost_keys(key: &str, before: &Value, after: &Value) -> Vec<String> {
+    let mut lost = Vec::new();
+    match before {
+        _ if key == "command" || before.is_null() => {}
+        _ if after.is_null() => lost.push(key.to_owned()),
+        Value::Object(fields) => {
+            for (name, value) in fields {
+                lost.extend(lost_keys(name, value, &after[name.as_str()]));
+            }
+        }
+        Value::Array(items) => {
+            for (at, item) in items.iter().enumerate() {
+                lost.extend(lost_keys(key, item, &after[at]));
+            }
+        }
+        _ => {}
+    }
+    lost.dedup();
+    lost
 }
 
 /// The same command typed on a second server must not take the job away from the first.

@@ -244,3 +244,23 @@ fn last_is_a_run_on_request_but_not_that_of_a_tick() {
     until(|| line(&node, "status 2").0.status.success().then_some(()));
     assert!(done(line(&node, "cancel last")).starts_with("1: "));
 }
+
+#[test]
+fn a_file_and_a_command_do_not_drop_each_others_settings() {
+    let node = Home::new().up_with(&["--peer", "127.0.0.1:0"]);
+    let _beta = crate::node::join(&node, "true", "worker", &[]);
+    let register = |rest: &str| line(&node, &format!("run --cron @yearly --name backup {rest}"));
+    let file = |more: &str| {
+        format!("name: backup\nschedule: '@yearly'\ntasks: [{{command: [date]{more}}}]")
+    };
+    done(register("--on alpha --timeout 1h -- true"));
+    done(register("--on alpha -- true"));
+
+    write(&node, "job.yaml", &file(""));
+    refused(line(&node, "apply job.yaml"), "`nodes: {names: [alpha]}`");
+    apply(&node, &file(", nodes: {names: [alpha]}"));
+    apply(&node, &file(", timeout: 1h"));
+
+    refused(register("-- true"), "`timeout`");
+    done(register("--timeout 2h -- true"));
+}
