@@ -145,7 +145,15 @@ impl Draft {
             import.note(place, "job", Verdict::Warning, text);
         }
 
-        import.jobs.push(ImportedJob { line, definition, stdin, files, is_paused, needs_node });
+        import.jobs.push(ImportedJob {
+            line,
+            definition,
+            stdin,
+            files,
+            is_paused,
+            needs_node,
+            is_taken_over: false,
+        });
         true
     }
 

@@ -38,6 +38,8 @@ pub struct ImportedJob {
     pub is_paused: bool,
     /// Whether the caller has to choose the node of its tasks, and keep to it in later imports.
     pub needs_node: bool,
+    /// Whether an earlier import has commented its line out.
+    pub is_taken_over: bool,
 }
 
 /// What a path in the directory of a job is.

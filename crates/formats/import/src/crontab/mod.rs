@@ -1,6 +1,7 @@
 //! Reads crontabs line by line, as crontab(5) describes them.
 //!
 //! Only comments and blank lines get no note, and a refused line does not stop the others.
+//! A line that was taken over is read again, and keeps the name of its job.
 
 mod advice;
 mod entry;
@@ -24,6 +25,9 @@ use variables::Variables;
 
 /// The default of cronie. That of Debian's cron is its first half, so both find the same programs.
 const PATH: &str = "/usr/bin:/bin:/usr/sbin:/sbin";
+
+/// What is put before a line that is taken over, followed by the name of its job, a colon and a space.
+const TAKEN_OVER: &str = "# taken over by the Windlass job ";
 
 /// The program whose crontab it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,12 +70,13 @@ pub fn crontab(text: &str, is_system: bool, cron: Cron, context: &Context<'_>) -
 
 /// The same crontab with the lines of these jobs commented out, and every other byte unchanged.
 pub fn comment_out(text: &str, jobs: &[ImportedJob]) -> String {
-    let jobs: BTreeMap<_, _> = jobs.iter().map(|job| (job.line, job.definition.id())).collect();
+    let active = jobs.iter().filter(|job| !job.is_taken_over);
+    let jobs: BTreeMap<_, _> = active.map(|job| (job.line, job.definition.id())).collect();
     let lines = text;
     let mut result = text[..text.len() - lines.len()].to_owned();
     for (number, line) in (1..).zip(lines.split_inclusive('\n')) {
         if let Some(id) = jobs.get(&number) {
-            result += &format!("# taken over by the Windlass job {id}: ");
+            result += &format!("{TAKEN_OVER}{id}: ");
         }
         result += line;
     }
@@ -105,6 +110,13 @@ impl Reader<'_> {
             let text = "has a CR in its middle; save the file with LF";
             return self.import.note(place, "line", Verdict::Refused, text);
         }
+        if let Some((name, line)) = line.strip_prefix(TAKEN_OVER).and_then(|it| it.split_once(": "))
+        {
+            if let Err(text) = self.job(number, line.trim_start_matches([' ', '\t']), Some(name)) {
+                self.import.note(place, "job", Verdict::Refused, text);
+            }
+            return;
+        }
         if line.trim().is_empty() || line.starts_with('#') {
             return;
         }
@@ -126,7 +138,7 @@ impl Reader<'_> {
             return self.import.note(place, "job", Verdict::Refused, text);
         }
 
-        match self.job(number, line) {
+        match self.job(number, line, None) {
             Err(text) => {
                 let subject = if times::begins(line) { "job" } else { "line" };
                 self.import.note(place, subject, Verdict::Refused, text);
@@ -153,7 +165,8 @@ impl Reader<'_> {
         self.import.note(Place::line(number), name, verdict, text);
     }
 
-    fn job(&mut self, number: u32, line: &str) -> Result<(), String> {
+    /// Reads a line with a command. `taken_by` is the job that has taken it over.
+    fn job(&mut self, number: u32, line: &str, taken_by: Option<&str>) -> Result<(), String> {
         let mut entry = Entry::parse(line, self.is_system, self.context)?;
         let zone = self.variables.zone()?.to_owned();
         if self.import.jobs.len() == JOBS_MAX {
@@ -163,13 +176,25 @@ impl Reader<'_> {
         let user = entry.user.clone().unwrap_or_else(|| self.context.user.clone());
         let mut draft = Draft::new(self.context);
         draft.env = self.variables.env()?.clone();
-        draft.name = name::of(&self.context.prefix, &user.name, &zone, &entry, &draft.env);
-        let count = self.names.entry(draft.name.clone()).or_default();
-        *count += 1;
-        if *count > 1 {
-            draft.name += &format!("-{count}");
+        if let Some(name) = taken_by {
+            name.clone_into(&mut draft.name);
+        } else {
+            draft.name = name::of(&self.context.prefix, &user.name, &zone, &entry, &draft.env);
+            let count = self.names.entry(draft.name.clone()).or_default();
+            *count += 1;
+            if *count > 1 {
+                draft.name += &format!("-{count}");
+            }
+            draft.avoid_taken_name(&mut self.import, number, self.context);
         }
-        draft.avoid_taken_name(&mut self.import, number, self.context);
+
+        // A program that manages the crontab writes a line again once it is commented out.
+        let is_same = |job: &ImportedJob| job.definition.job.name == draft.name;
+        if taken_by.is_some() && self.import.jobs.iter().any(is_same) {
+            return Ok(());
+        }
+        self.import.jobs.retain(|job| !(job.is_taken_over && is_same(job)));
+
         if entry.user.is_some() || draft.run_as.is_empty() {
             draft.run_as = user.name.clone();
         }
@@ -192,6 +217,8 @@ impl Reader<'_> {
         draft.limit_wait_for_node(self.context);
 
         if draft.finish(&mut self.import, number, self.context) {
+            let added = self.import.jobs.last_mut().expect("it was just added");
+            added.is_taken_over = taken_by.is_some();
             let warnings = entry.warnings.into_iter().map(|text| ("job", text));
             for (subject, text) in warnings.chain(advice.into_iter().map(|text| ("advice", text))) {
                 self.import.note(Place::line(number), subject, Verdict::Warning, text);

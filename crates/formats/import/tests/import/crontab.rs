@@ -228,7 +228,20 @@ fn only_the_lines_of_jobs_are_commented_out() {
     });
     let rest = comment_out(text, &import.jobs);
     assert_eq!(rest, format!("{a}@daily a\r\n@reboot b\n\n{c}  @hourly c"));
-    assert!(names(&rest).is_empty());
+    assert_eq!(comment_out(&rest, &crontab(&rest, false, &context()).jobs), rest);
+}
+
+#[test]
+fn a_line_that_was_taken_over_keeps_its_job_and_gets_new_variables() {
+    let text = "A=1\n@daily a\n";
+    let taken = comment_out(text, &crontab(text, false, &context()).jobs);
+    let again = crontab(&taken.replace("A=1", "A=2"), false, &context());
+    let job = &again.jobs[0].definition.job;
+    assert_eq!(names(text), [job.name.as_str()]);
+    assert!(job.tasks[0].env.iter().any(|(name, value)| name == "A" && value == "2"));
+
+    let written_again = crontab(&format!("{taken}@daily a\n"), false, &context());
+    assert_eq!(Vec::from_iter(written_again.jobs.iter().map(|job| job.line)), [3]);
 }
 
 #[test]

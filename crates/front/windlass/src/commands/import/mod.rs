@@ -6,6 +6,7 @@ mod disk;
 mod machine;
 mod register;
 mod report;
+mod taken_over;
 mod timer;
 
 use std::path::{Path, PathBuf};
@@ -15,7 +16,7 @@ use calendar::Zone;
 use clap_complete::ArgValueCandidates;
 use client::failure::exit;
 use client::{Client, Target};
-use import::{Choices, Context, Cron, Flag, Import, UnitFile, Verdict};
+use import::{Choices, Context, Cron, Flag, Import, Note, UnitFile, Verdict};
 use proto::api::{AppliedJob, ListSecretsRequest};
 use tokio::sync::OnceCell;
 use tonic::Code;
@@ -29,6 +30,7 @@ use directory::{Directory, Listed};
 use disk::Disk;
 use machine::LocalNode;
 use report::Report;
+use taken_over::Destination;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -259,7 +261,7 @@ async fn import_crontab(mut args: CrontabArgs, target: &Target) -> Result<u8, Fa
     };
     let advice = if applied.is_empty() {
         "nothing is registered"
-    } else if args.take_over {
+    } else if args.take_over || report.import.jobs.iter().all(|job| job.is_taken_over) {
         "the imported lines are commented out; cron still runs any others"
     } else {
         "cron runs these lines as well until you remove them; `--take-over` comments them out"
@@ -335,14 +337,17 @@ impl CrontabArgs {
         }
 
         let context = Context { mail_domains, ..common.context(Choices::default())? };
-        let read =
-            |context: &Context<'_>| import::crontab(&crontab.text, is_system, self.cron(), context);
+        let found = import::crontab(&crontab.text, is_system, self.cron(), &context);
+        let left_alone = common.left_alone(&crontab, &found, target).await?;
+        let text = taken_over::without(&crontab.text, &left_alone);
+        let read = |context: &Context<'_>| import::crontab(&text, is_system, self.cron(), context);
         let mut report =
             common.read_for_node(context, target, vec![crontab.name.clone()], read).await?;
+        taken_over::complete_notes(&mut report.import, left_alone);
 
         let applied = if common.dry_run || report.import.jobs.is_empty() {
             Vec::new()
-        } else if self.take_over {
+        } else if self.take_over && report.import.jobs.iter().any(|job| !job.is_taken_over) {
             take_over_lines(&crontab, &mut report, target).await?
         } else {
             register::all(&mut Client::connect(target).await?, &mut report).await?
@@ -402,6 +407,24 @@ impl CommonArgs {
             prefix: self.prefix.clone(),
             now_ms: system::now_ms(),
         })
+    }
+
+    /// A warning for each line that was taken over, but whose job must not be updated. A dry run knows of none.
+    async fn left_alone(
+        &self,
+        crontab: &Crontab,
+        found: &Import,
+        target: &Target,
+    ) -> Result<Vec<Note>, Failure> {
+        if self.dry_run || !found.jobs.iter().any(|job| job.is_taken_over) {
+            return Ok(Vec::new());
+        }
+
+        let client = Client::connect(target).await?;
+        let local = self.local_node.get_or_try_init(|| LocalNode::find(&client)).await?.as_ref();
+        let node = self.on.as_deref().or_else(|| Some(local?.name.as_str()));
+        let has_zone = self.zone.is_some() || crontab.text.contains("CRON_TZ");
+        taken_over::left_alone(&client, found, Destination { node, has_zone }).await
     }
 
     /// Reads a crontab or a timer for the node of this machine, or for the one that `--on` names. Other machines

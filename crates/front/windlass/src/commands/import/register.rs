@@ -80,7 +80,7 @@ async fn check_replaced(client: &Client, report: &Report) -> Result<(), Failure>
 }
 
 /// Whether an import has made the current version of a job.
-async fn is_imported(client: &Client, id: &str) -> Result<bool, Failure> {
+pub(super) async fn is_imported(client: &Client, id: &str) -> Result<bool, Failure> {
     let answer = client.jobs().get_job(GetJobRequest { job: id.to_owned() }).await;
     let answer = answer.map_err(|status| client.failure(&format!("look for `{id}`"), &status))?;
     let current = answer.into_inner().versions.into_iter().next().unwrap_or_default();
@@ -224,7 +224,7 @@ async fn pinned_node(client: &Client, job: &str) -> Result<Option<String>, Failu
     })
 }
 
-fn nodes(definition: &JobDefinition) -> &[String] {
+pub(super) fn nodes(definition: &JobDefinition) -> &[String] {
     definition.job.tasks.first().map_or(&[], |task| &task.nodes.names)
 }
 

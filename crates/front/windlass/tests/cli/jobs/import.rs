@@ -29,6 +29,25 @@ fn a_line_that_is_taken_over_runs_here_and_no_longer_in_cron() {
 }
 
 #[test]
+fn importing_again_updates_what_was_taken_over_but_revives_nothing() {
+    let node = Home::new().up();
+    let import = || done(line(&node, "import crontab crontab --take-over"));
+    write(&node, "crontab", "DB_PASSWORD=first\n7 3 29 2 * echo $DB_PASSWORD | tr a-z A-Z\n");
+    import();
+    let changed = read(&node, "crontab").replace("first", "second");
+    write(&node, "crontab", &changed);
+    assert!(import().contains("updated to version 2"));
+    assert_eq!(read(&node, "crontab"), changed);
+    let [name] = &names(&node)[..] else { panic!("{:?}", names(&node)) };
+    assert_eq!(done(node.windlass(&["run", name])), "SECOND\n");
+
+    done(node.windlass(&["job", "rm", name]));
+    let said = import();
+    assert!(said.contains("there is no such job") && !said.contains("taken:"), "{said}");
+    assert!(names(&node).is_empty());
+}
+
+#[test]
 fn importing_twice_registers_once() {
     let node = Home::new().up();
     write(&node, "crontab", CRONTAB);
