@@ -154,8 +154,11 @@ fn attempt(run: u64, ordinal: u32) -> Option<proto::job::Attempt> {
 }
 
 fn started(at: u128, run: u64, ordinal: u32) -> Kind {
-    let start =
-        proto::job::AttemptStart { attempt: attempt(run, ordinal), started_us: START_MS * 1_000 };
+    let start = proto::job::AttemptStart {
+        attempt: attempt(run, ordinal),
+        started_us: START_MS * 1_000,
+        has_printed: false,
+    };
     Kind::Report(record::Report {
         node_id: node(at),
         epoch: 1,

@@ -65,6 +65,7 @@ impl<'a> Nodes<'a> {
                 let start = AttemptStart {
                     attempt: Some(attempt.into()),
                     started_us: cluster.now_ms * 1000,
+                    has_printed: false,
                 };
                 cluster
                     .commit(Kind::Report(Report { starts: vec![start], ..report(cluster, node) }));

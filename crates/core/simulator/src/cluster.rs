@@ -328,7 +328,11 @@ impl<'a> Cluster<'a> {
             self.end_at(attempt, ends_ms);
         }
 
-        let start = AttemptStart { attempt: Some(attempt.into()), started_us: in_us(now_ms) };
+        let start = AttemptStart {
+            attempt: Some(attempt.into()),
+            started_us: in_us(now_ms),
+            has_printed: false,
+        };
         self.starts.entry(node).or_default().push(start);
     }
 

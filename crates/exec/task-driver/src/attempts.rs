@@ -436,7 +436,12 @@ impl Attempts {
 }
 
 fn started(attempt: Attempt, started_us: u64) -> Event {
-    Event::Started(Started { attempt: Some(attempt.into()), started_us, pid: 0 })
+    Event::Started(Started {
+        attempt: Some(attempt.into()),
+        started_us,
+        pid: 0,
+        has_printed: false,
+    })
 }
 
 fn ended(attempt: Attempt, outcome: &Outcome, urgent: bool) -> Event {

@@ -524,7 +524,12 @@ impl World {
 
 fn started(attempt: Attempt, started_us: u64, pid: u64) -> from_supervisor::Kind {
     let pid = pid as u32;
-    from_supervisor::Kind::Started(Started { attempt: Some(attempt.into()), started_us, pid })
+    from_supervisor::Kind::Started(Started {
+        attempt: Some(attempt.into()),
+        started_us,
+        pid,
+        has_printed: false,
+    })
 }
 
 fn ended(attempt: Attempt, outcome: &Outcome) -> from_supervisor::Kind {

@@ -477,6 +477,9 @@ impl Worker {
                 if let Some(attempt) = started.attempt {
                     self.failing_gpus.started(attempt.into(), now.steady_ms);
                     self.outbox.started(attempt.into(), started.started_us, now.steady_ms);
+                    if started.has_printed {
+                        self.outbox.printed(attempt.into());
+                    }
                 }
             }
             Some(from_supervisor::Kind::Ended(ended)) => {

@@ -46,6 +46,7 @@ pub(super) struct Outbox {
 struct Running {
     started_us: u64,
     due_ms: u64,
+    has_printed: bool,
 }
 
 impl Outbox {
@@ -60,8 +61,20 @@ impl Outbox {
 
     pub(super) fn started(&mut self, attempt: Attempt, started_us: u64, steady_ms: u64) {
         let due_ms = steady_ms + START_REPORT_DELAY_MS;
-        if self.running.insert(attempt, Running { started_us, due_ms }).is_none() {
+        if self
+            .running
+            .insert(attempt, Running { started_us, due_ms, has_printed: false })
+            .is_none()
+        {
             self.starts_due.insert((due_ms, attempt));
+        }
+    }
+
+    /// Has the start of an attempt reported again, with the news that its output is complete.
+    pub(super) fn printed(&mut self, attempt: Attempt) {
+        if let Some(running) = self.running.get_mut(&attempt) {
+            running.has_printed = true;
+            self.starts_due.insert((running.due_ms, attempt));
         }
     }
 
@@ -142,9 +155,12 @@ impl Outbox {
             && starts.len() < ENTRIES_MAX
         {
             self.starts_due.pop_first();
-            if let Some(running) = self.running.get(&attempt) {
-                let started_us = running.started_us;
-                starts.push(AttemptStart { attempt: Some(attempt.into()), started_us });
+            if let Some(&Running { started_us, has_printed, .. }) = self.running.get(&attempt) {
+                starts.push(AttemptStart {
+                    attempt: Some(attempt.into()),
+                    started_us,
+                    has_printed,
+                });
             }
         }
         starts

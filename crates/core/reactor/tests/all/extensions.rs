@@ -134,7 +134,11 @@ impl World {
         let run = self.state().run(id).expect("the run has not ended");
         for (ordinal, live) in run.tasks[0].live.iter() {
             let attempt = Some(run.attempt(id, 0, *ordinal, live.number).into());
-            let starts = vec![AttemptStart { attempt, started_us: self.now().unix_ms * 1000 }];
+            let starts = vec![AttemptStart {
+                attempt,
+                started_us: self.now().unix_ms * 1000,
+                has_printed: false,
+            }];
             let report = Report { starts, ..Report::default() };
             self.say(live.node.to_bytes()[0].into(), to_control::Kind::Report(report));
         }

@@ -30,6 +30,12 @@ pub(crate) fn apply(
         let taken =
             attempt.is_some_and(|attempt| started(state, context, node, attempt, start.started_us));
         stale += u64::from(!taken);
+        if let Some(attempt) = attempt
+            && taken
+            && start.has_printed
+        {
+            crate::scheduling::tell_output(state, context, attempt.element.run);
+        }
     }
     for end in &report.ends {
         stale += u64::from(!apply_end(state, context, node, end, Next::AtOnce));

@@ -295,6 +295,9 @@ pub(crate) fn record_start(run: &mut Run, started_us: u64) {
 
 /// Remembers that an attempt has written output, for the alert `printed` of a schedule.
 fn record_output(run: &mut Run, outcome: &Outcome, level: u32) {
+    if std::mem::take(&mut run.is_output_told) {
+        return;
+    }
     if outcome.output_bytes > 0 && run.spec.source.is_some() && level >= level::SAFE_DEFAULTS {
         run.has_printed = true;
     }

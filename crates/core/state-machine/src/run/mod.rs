@@ -56,6 +56,8 @@ pub struct Run {
     pub has_new_timeout: bool,
     /// Whether it belongs to a registered job, and an attempt that has ended has written output.
     pub has_printed: bool,
+    /// Whether the alert `printed` was raised for the attempt that still runs.
+    pub is_output_told: bool,
     /// The size of the results and lists that its attempts have written, in bytes.
     pub results_bytes: u64,
     /// Where its attempts have failed and succeeded.
@@ -337,6 +339,7 @@ impl Run {
             rerun_of: None,
             has_new_timeout: false,
             has_printed: false,
+            is_output_told: false,
             results_bytes: 0,
             sites: Sites::default(),
             graph: topology.map(|topology| Box::new(GraphRun::new(topology))),

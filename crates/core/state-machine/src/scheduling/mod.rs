@@ -46,7 +46,7 @@ pub(crate) use dispatch::{enqueue, job_failed};
 pub(crate) use dropped::cancel_backfill;
 pub(crate) use restate::{check_restated, restate};
 pub(crate) use results::{
-    follow_rights, mark_restored, pause_unauthorized, rerun_created, settle_all,
+    follow_rights, mark_restored, pause_unauthorized, rerun_created, settle_all, tell_output,
 };
 pub(crate) use rewind::{note_wall_clock, reopen, rewind};
 pub(crate) use stale::outdate;

@@ -116,6 +116,26 @@ fn tell_schedule(state: &mut State, context: &mut Context, run: RunId, last: &Ru
     })
 }
 
+/// Raises `printed` for the run of a tick that only waits for background processes. Cron mails then too,
+/// and a daemon may never end. A run with several elements has more to come, and is told of at its end.
+pub(crate) fn tell_output(state: &mut State, context: &mut Context, id: RunId) {
+    let Some(run) = state.runs.get_if_decoded(id) else { return };
+    let is_single = matches!(&run.spec.tasks[..], [task] if task.array.is_none());
+    if context.level < level::SAFE_DEFAULTS || run.is_output_told || !is_single {
+        return;
+    }
+
+    let Some(source) = &run.spec.source else { return };
+    let job = JobId::new(&run.spec.namespace, &run.spec.name);
+    let position = state.jobs.get(&job).and_then(|job| position_with_run(job, id, source));
+    let Some(position) = position else { return };
+
+    if let Some(run) = state.runs.get_mut(id) {
+        run.is_output_told = true;
+    }
+    Scheduler::with(state, context, &job, position, |of| of.tell_output(id));
+}
+
 /// The schedule that waits for the end of this run. It may have had another name when that began.
 fn position_with_run(job: &RegisteredJob, run: RunId, source: &Source) -> Option<usize> {
     let has_run = |at: &usize| job.schedules[*at].active.iter().any(|(active, _)| *active == run);
@@ -253,6 +273,15 @@ impl Scheduler<'_> {
         let waiting = self.schedule.take_waiting();
         for pending in waiting.into_iter().chain(self.schedule.backfill.take()) {
             self.record(pending, TickOutcome::Restore, None, "");
+        }
+    }
+
+    fn tell_output(&mut self, run: RunId) {
+        let active = self.schedule.active.iter().find(|(active, _)| *active == run);
+        let Some(&(_, pending)) = active else { return };
+        if pending.trigger != Trigger::Backfill {
+            let summary = format!("run {run} has written output, and goes on in the background");
+            self.tell(AlertKind::Printed, pending.tick, Some(run), summary);
         }
     }
 

@@ -264,6 +264,7 @@ fn touched_run(id: RunId, run: &Run) -> Kind {
         started_us: run.started_us,
         has_new_timeout: run.has_new_timeout,
         has_printed: run.has_printed,
+        is_output_told: run.is_output_told,
         rerun_of: run.rerun_of.map_or(0, |run| run.0),
         results_bytes: run.results_bytes,
         sites: run.sites.to_messages(),

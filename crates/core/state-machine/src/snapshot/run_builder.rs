@@ -57,6 +57,7 @@ impl RunBuilder {
         run.started_us = item.started_us;
         run.has_new_timeout = item.has_new_timeout;
         run.has_printed = item.has_printed;
+        run.is_output_told = item.is_output_told;
         run.rerun_of = (item.rerun_of > 0).then_some(RunId(item.rerun_of));
         Ok(RunBuilder { id, run, tasks_read: 0 })
     }

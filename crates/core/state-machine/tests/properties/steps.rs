@@ -453,7 +453,11 @@ pub(crate) fn report(state: &State, node: u8, which: u8, how: u8, stale: bool) -
         ..Default::default()
     };
     if how == 0 {
-        report.starts.push(proto::job::AttemptStart { attempt: Some(attempt), started_us: 7 });
+        report.starts.push(proto::job::AttemptStart {
+            attempt: Some(attempt),
+            started_us: 7,
+            has_printed: false,
+        });
         return Some(Kind::Report(report));
     }
     use proto::job::{Gone, NotStarted, Outcome, StopCause, outcome::Ending};

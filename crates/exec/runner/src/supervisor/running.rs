@@ -87,6 +87,8 @@ pub(super) struct RunningAttempt {
     pub(super) tree_removed: bool,
     /// It ends without waiting for the helpers that are left in its tree.
     pub(super) has_abandoned_helpers: bool,
+    /// Its output is closed and not empty, and it only waits for background processes.
+    pub(super) has_printed: bool,
 }
 
 impl RunningAttempt {
@@ -142,6 +144,7 @@ impl RunningAttempt {
             overdue: false,
             tree_removed: false,
             has_abandoned_helpers: false,
+            has_printed: false,
         }
     }
 
@@ -207,6 +210,16 @@ impl RunningAttempt {
         if may_end {
             self.has_abandoned_helpers = true;
             self.main_exit.get_or_insert(MainExit { reaped: None });
+        }
+    }
+
+    /// The message that it has started.
+    pub(super) fn started(&self) -> proto::supervisor::Started {
+        proto::supervisor::Started {
+            attempt: Some(self.attempt.into()),
+            started_us: self.started_us,
+            pid: self.main_pid.unsigned_abs(),
+            has_printed: self.has_printed,
         }
     }
 

@@ -146,6 +146,18 @@ fn background_processes_are_waited_for_only_after_a_success() {
 }
 
 #[test]
+fn complete_output_is_reported_while_background_processes_run() {
+    for kind in kinds() {
+        let mut node = Node::with(Some(kind), 4000);
+        let spec = waiting_script(&node, "echo down; sleep 1000 > /dev/null 2>&1 &");
+        node.start(&spec, &[1]);
+        node.receive_until("it has printed", |node| node.started.values().any(|it| it.has_printed));
+        node.stop(1, StopCause::Cancel);
+        assert_eq!(node.end(1).stopped, Some(StopCause::Cancel), "{kind}");
+    }
+}
+
+#[test]
 fn a_stop_of_awaited_background_processes_is_the_cause_of_the_end() {
     for kind in kinds() {
         let mut node = Node::with(Some(kind), 4000);

@@ -3,15 +3,16 @@
 
 use std::time::Duration;
 
-use model::TaskState;
 use model::job::alerts::AlertKind;
 use model::outcome::LEFTOVERS_ENDED;
+use model::{Actor, TaskState};
 use node_services::query::{ElementStatus, Item, RunDetail};
 use node_services::{Handle, Streams};
 use proto::record::Webhook;
 
 /// All output has to be read to find its end. An alert does not wait longer for that.
 const PATIENCE: Duration = Duration::from_secs(10);
+const OUTPUT_POLL: Duration = Duration::from_millis(500);
 /// How much of the end is kept.
 const BYTES_MAX: usize = 8 << 10;
 /// The states of an element that is a cause, and not a consequence.
@@ -76,16 +77,24 @@ async fn end_of(handle: &Handle, id: &str, streams: Streams) -> Option<String> {
 
 /// Quotes both streams of the first attempt that has written anything.
 async fn fill_printed(cause: &mut Cause, handle: &Handle, alert: &Webhook) -> Option<()> {
-    let run = handle.runs().get(&alert.run.to_string(), &[TaskState::Succeeded], 20).await.ok()?;
+    let states = [TaskState::Succeeded, TaskState::Running];
+    let run = handle.runs().get(&alert.run.to_string(), &states, 20).await.ok()?;
     cause.details = details(&run, None, alert.job.is_empty());
 
     let id = run.elements.iter().find_map(|element| {
         let printed = element.attempts.iter().find(|attempt| {
-            attempt.outcome.as_ref().is_some_and(|outcome| outcome.output_bytes > 0)
+            attempt.outcome.as_ref().is_none_or(|outcome| outcome.output_bytes > 0)
         })?;
         Some(format!("{}#{}", element.id, printed.number))
     })?;
-    cause.output = end_of(handle, &id, Streams::Both).await?.replace(LEFTOVERS_ENDED, "");
+
+    // The output of an attempt that still runs may not be stored yet.
+    let mut output = end_of(handle, &id, Streams::Both).await?;
+    while output.is_empty() {
+        tokio::time::sleep(OUTPUT_POLL).await;
+        output = end_of(handle, &id, Streams::Both).await?;
+    }
+    cause.output = output.replace(LEFTOVERS_ENDED, "");
     read_streams(cause, handle, &id).await
 }
 
@@ -122,6 +131,11 @@ fn details(run: &RunDetail, failed: Option<&ElementStatus>, has_no_name: bool) -
     if let Some(failed) = failed {
         let place = failed.attempts.last().map(|last| format!(" on {}", last.node));
         details.push(format!("element: {}{}", failed.id, place.unwrap_or_default()));
+        // The exit code of a task that a drain has stopped may well be 0.
+        let because = failed.attempts.last().and_then(|last| last.because.as_ref());
+        if let Some(because) = because.filter(|because| because.actor == Actor::Drain) {
+            details.push(format!("because: {:.100}", because.reason));
+        }
         if let Some(item) = failed.item.clone().and_then(Item::into_text) {
             details.push(format!("item: {}", model::results::describe_item(&item)));
         }

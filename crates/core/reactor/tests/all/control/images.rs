@@ -159,7 +159,11 @@ fn a_gang_does_not_wait_for_a_member_that_has_started_without_asking() {
     world.find_for(1, 1, "sha256:a");
     world.commit();
 
-    let starts = vec![job::AttemptStart { attempt: Some(first_attempt(2)), started_us: 1 }];
+    let starts = vec![job::AttemptStart {
+        attempt: Some(first_attempt(2)),
+        started_us: 1,
+        has_printed: false,
+    }];
     let report = proto::session::Report { number: 1, starts, ends: Vec::new() };
     world.say(2, to_control::Kind::Report(report));
     world.commit();

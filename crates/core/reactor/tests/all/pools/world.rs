@@ -118,7 +118,8 @@ impl World {
         let run = self.state.run(id).unwrap();
         let live = &run.tasks[0].live[&0];
         let attempt = Some(run.attempt(id, 0, 0, live.number).into());
-        let starts = vec![job::AttemptStart { attempt, started_us: self.now_ms * 1000 }];
+        let starts =
+            vec![job::AttemptStart { attempt, started_us: self.now_ms * 1000, has_printed: false }];
         let (node_id, epoch) = (live.node.to_bytes(), self.state.node(live.node).unwrap().epoch);
         self.commit(Kind::Report(record::Report { node_id, epoch, starts, ends: Vec::new() }));
     }

@@ -184,9 +184,20 @@ impl EventLoop {
             }
             None => self.wait_for_pipes(key, now),
         }
+        self.report_printed(key);
         self.set_waits_for_file(attempt, waits_for_file);
         if changed {
             self.check_unkillable();
+        }
+    }
+
+    /// Says once that the output is complete, because background processes may delay the end for months.
+    fn report_printed(&mut self, key: usize) {
+        let Some(running) = self.running.get(key) else { return };
+        let is_complete = running.termination.is_in_background() && running.pipes_ended();
+        if is_complete && running.output_bytes > 0 && !running.has_printed {
+            running.has_printed = true;
+            self.daemon.send(Event::Started(running.started()));
         }
     }
 

@@ -6,7 +6,7 @@ use model::{Attempt, Element, NotStarted, Outcome, Resources, RunId, StopCause};
 use proto::SUPERVISOR_VERSION;
 use proto::job::{Enforcement, OnLost, Task};
 use proto::supervisor::{
-    Ended, Hello, Output, Staged, Start, Started, ToSupervisor, from_supervisor::Kind as Event,
+    Ended, Hello, Output, Staged, Start, ToSupervisor, from_supervisor::Kind as Event,
     to_supervisor::Kind as Request,
 };
 use segments::Written;
@@ -147,11 +147,7 @@ impl EventLoop {
         for key in self.running.keys() {
             let Some(running) = self.running.get(key) else { continue };
             if running.start_failure.is_none() {
-                let started = Started {
-                    attempt: Some(running.attempt.into()),
-                    started_us: running.started_us,
-                    pid: running.main_pid.unsigned_abs(),
-                };
+                let started = running.started();
                 self.daemon.send(Event::Started(started));
             }
         }

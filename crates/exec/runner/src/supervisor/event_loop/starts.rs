@@ -282,6 +282,7 @@ impl EventLoop {
                 attempt: Some(attempt.into()),
                 started_us,
                 pid,
+                has_printed: false,
             }));
         }
         self.begin_running(key, reaped.map(|reaped| MainExit { reaped: Some(reaped) }), stop);

@@ -159,6 +159,20 @@ fn the_mailto_of_a_crontab_gets_the_output_of_a_success() {
     assert!(mail["text"].as_str().unwrap().contains("DISK FULL"), "{mail}");
 }
 
+#[test]
+fn the_mail_of_a_line_comes_while_its_daemon_runs() {
+    let node = Home::new().up();
+    let smtp = with_mail(&node);
+    let command = "echo was down | tr a-z A-Z; sleep 600 >/dev/null 2>&1 &";
+    write(&node, "crontab", &format!("MAILTO=ann@example.org\n0 0 29 2 * {command}\n"));
+    done(line(&node, "import crontab crontab"));
+    let job = line(&node, "job ls --json").json()["jobs"][0]["name"].take();
+    done(node.windlass(&["schedule", "run", job.as_str().unwrap()]));
+    let mail = smtp.mails(1).remove(0);
+    assert!(mail["text"].as_str().unwrap().contains("WAS DOWN"), "{mail}");
+    assert_eq!(line(&node, "status 1 --json").json()["run"]["state"], "running");
+}
+
 /// Checks a request against the documentation of its service, and returns what is shown as plain text.
 fn literal_text(service: &str, Request { headers, body, .. }: &Request) -> String {
     let texts = |parts: &Value, list: &str, kinds: &[&str]| {

@@ -141,7 +141,11 @@ impl World {
         let mut report =
             record::Report { node_id: live.node.to_bytes(), epoch: 1, ..Default::default() };
         match outcome {
-            None => report.starts.push(proto::job::AttemptStart { attempt, started_us: 1_500_000 }),
+            None => report.starts.push(proto::job::AttemptStart {
+                attempt,
+                started_us: 1_500_000,
+                has_printed: false,
+            }),
             Some(outcome) => {
                 let outcome = Some(outcome.into());
                 report.ends.push(proto::job::AttemptEnd { attempt, outcome });

@@ -175,8 +175,11 @@ impl World {
         assert!(self.plan().is_empty(), "it plans for ever");
         let starting = self.attempts(|_, live| live.started_us == 0);
         for (node, attempt) in &starting {
-            let start =
-                AttemptStart { attempt: Some((*attempt).into()), started_us: self.now_ms * 1000 };
+            let start = AttemptStart {
+                attempt: Some((*attempt).into()),
+                started_us: self.now_ms * 1000,
+                has_printed: false,
+            };
             self.apply(Kind::Report(record::Report { starts: vec![start], ..self.report(*node) }));
         }
         starting.iter().map(|(_, attempt)| attempt.element.run.0).collect()
