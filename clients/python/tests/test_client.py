@@ -59,6 +59,26 @@ def test_a_sweep_is_repaired_with_a_new_file_and_its_rows_name_the_artifacts(cli
     assert (Path("best/of/all").read_text(), Path("model").read_text()) == ("old\n", "new\n")
 
 
+def test_a_download_replaces_no_local_work(client):
+    Path("out").write_text("earlier")
+    run = client.submit(["sh", "-c", "printf $WINDLASS_INDEX > out"], array="1-2", artifacts=["out"])
+    assert run.wait()
+    for index in "12":
+        run.download("out", "out", f"main[{index}]")
+        assert Path("out").read_text() == index
+
+    Path("notes").write_text("mine")
+    for same in (run, client.run(run.id)):
+        with pytest.raises(WindlassError, match="written after the submission"):
+            same.download("out", "notes", "main[1]")
+    failed = client.submit(["sh", "-c", "printf half > out; false"], artifacts=["out"])
+    assert not failed.wait()
+    with pytest.raises(WindlassError, match="has not succeeded"):
+        failed.download("out", "notes")
+    names = ["notes", f"notes.run-{run.id}", f"notes.run-{failed.id}"]
+    assert [Path(name).read_text() for name in names] == ["mine", "1", "half"]
+
+
 def test_a_list_is_read_across_its_pages(client):
     run = client.submit(["true"], array="1-2100", runner="noop")
     assert run.wait() and [one["index"] for one in run.elements()] == list(range(1, 2101))

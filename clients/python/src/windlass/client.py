@@ -212,7 +212,7 @@ class Client:
     def _submitted(self, answer: Mapping[str, Any]) -> Run:
         for warning in answer.get("warnings", []):
             warnings.warn(warning, stacklevel=3)
-        return Run(self._transport, answer["run"], self._actor)
+        return Run(self._transport, answer["run"], self._actor, is_new=True)
 
 
 def _schedule_path(schedule: str) -> str:

@@ -2,6 +2,7 @@
 
 import base64
 import contextlib
+import filecmp
 import functools
 import http.client
 import json
@@ -11,6 +12,7 @@ import uuid
 import warnings
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from datetime import datetime
 from pathlib import Path
 from typing import Any, BinaryIO
 
@@ -24,6 +26,9 @@ from .upload import uploaded
 WAIT_SECONDS = 20
 PIECE_BYTES = 1 << 20
 FINAL_STATES = ("succeeded", "failed", "timed_out", "canceled", "lost", "dead", "skipped", "upstream_failed")
+
+#: The change time of each file that this process has downloaded. A loop may use one name for many artifacts.
+_SAVED: dict[Path, int] = {}
 
 
 @dataclass(frozen=True)
@@ -55,8 +60,10 @@ class Output:
 class Run:
     """A run. `select` names a part of it, such as `main[3-7]`, or is the `id` of one of its elements."""
 
-    def __init__(self, transport: Transport, number: int, actor: str | None) -> None:
+    def __init__(self, transport: Transport, number: int, actor: str | None, *, is_new: bool = False) -> None:
         self.id = number
+        # The clock of the cluster may differ from the one that local files go by.
+        self._submitted = time.time() if is_new else None
         self._transport = transport
         self._actor = actor
         self._path = f"/runs/{number}"
@@ -151,14 +158,22 @@ class Run:
         return self._transport.call(self._artifact(path, select), http.client.HTTPResponse.read)
 
     def download(self, path: str, to: StrPath, select: str | None = None) -> None:
-        """Saves an artifact as `to`, or in that directory. An old file stays until the new one is whole."""
+        """Saves an artifact as `to`, or in that directory. An old file stays until the new one is whole.
+
+        It stays for good if it was written after the submission, or if the element has not succeeded.
+        The artifact is then saved beside it as `NAME.run-N`, and this raises `WindlassError`.
+        """
         to = Path(to, Path(path).name) if Path(to).is_dir() else Path(to)
         to.parent.mkdir(parents=True, exist_ok=True)
         partial = to.with_name(f".{uuid.uuid4()}.part")
         try:
             with partial.open("xb") as file:
                 self._transport.call(self._artifact(path, select), lambda response: _save(response, file))
+            if why := self._reason_to_keep(to, partial, select):
+                beside = partial.replace(to.with_name(f"{to.name}.run-{self.id}"))
+                raise WindlassError(f"`{to}` is kept, since {why}; that of the run is `{beside}`")
             partial.replace(to)
+            _SAVED[to.resolve()] = to.stat().st_ctime_ns
         finally:
             partial.unlink(missing_ok=True)
 
@@ -204,7 +219,7 @@ class Run:
         for warning in answer.get("warnings", []):
             text = warning.replace("`--upload PATH`", "`files=[PATH]`").replace("`--image ", "`image=")
             warnings.warn(text, stacklevel=2)
-        return Run(self._transport, answer["run"], self._actor)
+        return Run(self._transport, answer["run"], self._actor, is_new=True)
 
     def keep(self, *, undo: bool = False, reason: str | None = None) -> None:
         """Keeps the run for good, with its files and output. With `undo`, it can expire again."""
@@ -225,6 +240,22 @@ class Run:
         """The `node` and `gpu` on which the failures are concentrated, or `None` if they are not."""
         site = self._transport.get(self._path).get("failure_site")
         return dict(site) if site else None
+
+    def _reason_to_keep(self, local: Path, artifact: Path, select: str | None) -> str | None:
+        # An empty file, as `tempfile` makes them, holds no work.
+        if not local.is_file() or not local.stat().st_size:
+            return None
+
+        found = local.stat()
+        if _SAVED.get(local.resolve()) == found.st_ctime_ns or filecmp.cmp(local, artifact, shallow=False):
+            return None
+        if any(element["state"] != "succeeded" for element in self.elements(select)):
+            return "the task has not succeeded"
+        submitted = self._submitted
+        if submitted is None:
+            text = self.status()["submitted_at"].replace("Z", "+00:00")
+            submitted = datetime.fromisoformat(text).timestamp()
+        return "it was written after the submission" if found.st_ctime > submitted else None
 
     def _part(self, select: str | None) -> str | None:
         return select and select.removeprefix(f"{self.id}/")

@@ -104,6 +104,11 @@ impl Tree {
         self.entries.get(path).map(|(entry, _)| entry)
     }
 
+    /// When the entry with this path was last modified, in seconds and nanoseconds, if that is known.
+    pub fn modified(&self, path: &[u8]) -> Option<(i64, u32)> {
+        self.entries.get(path)?.1.map(|attributes| attributes.modified)
+    }
+
     pub(crate) fn entry_count(&self) -> usize {
         self.entries.len()
     }

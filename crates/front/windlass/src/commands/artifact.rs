@@ -39,7 +39,10 @@ enum Command {
         #[arg(long)]
         json: bool,
     },
-    /// Download the artifacts of a run, replacing files of the same name
+    /// Download the artifacts of a run
+    ///
+    /// A local file is replaced, unless it was written after the run was submitted, or the element has not succeeded.
+    /// The artifact is then written beside it, as `NAME.run-N`.
     ///
     /// With several tasks, each gets a directory named after the task. With several elements of an array, each gets a
     /// directory named after its index, except with `--each-file` or a placeholder in the name of each artifact.
@@ -101,7 +104,10 @@ async fn get(
     by_index: bool,
 ) -> Result<(), Failure> {
     let download = Arc::new(Download::here(client, id).await?);
-    let renames = download.renames() && to.is_none() && !by_index;
+    let is_as_asked = to.is_none() && !by_index;
+    let renames = download.renames() && is_as_asked;
+    let listed = elements.len();
+    let latest_placed_ms = elements.iter().map(|element| element.placed_ms).max().unwrap_or(0);
     let to = to.unwrap_or(Path::new("."));
     let has_several_tasks = elements.iter().any(|element| element.task != elements[0].task);
     let has_several = elements.len() > 1;
@@ -129,7 +135,10 @@ async fn get(
         Ok(vec![(dir, tree)])
     };
     let (files, bytes) = transfer::download_all(client, &elements, place).await?;
-    download.finish(id)?;
+    if is_as_asked {
+        download.note_fetched(listed, latest_placed_ms);
+    }
+    download.finish(id, false)?;
 
     let whither =
         if renames { "where `--get` said".to_owned() } else { format!("to `{}`", to.display()) };

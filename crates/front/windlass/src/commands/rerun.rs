@@ -116,7 +116,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let (changes, originals) = changes(&mut client, &args, &id).await?;
     let mut destination = Destination::of_run(&client, &id).await;
     if let Some(destination) = &mut destination {
-        destination.add_originals(&originals);
+        destination.note_submission(&originals);
     }
 
     let key = args.idempotency_key.unwrap_or_else(|| format!("cli-{}", Uuid::new_v4()));

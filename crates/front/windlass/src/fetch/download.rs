@@ -7,7 +7,7 @@ use client::Client;
 use files::{Error, Tree};
 use model::job::sweep::Values;
 use model::{JobSpec, Sweep};
-use proto::api::{ElementArtifacts, GetRunResponse};
+use proto::api::{ElementArtifacts, GetRunResponse, RunSummary};
 
 use super::edits::Edits;
 use super::get::{Get, Layout};
@@ -17,6 +17,7 @@ use crate::show::out;
 
 /// One download of a run's files.
 pub(crate) struct Download {
+    run: RunSummary,
     destination: Destination,
     sweep: Sweep,
     in_place: InPlace,
@@ -26,14 +27,15 @@ pub(crate) struct Download {
 
 impl Download {
     pub(super) fn new(mut destination: Destination, run: GetRunResponse) -> Download {
+        let edits = Edits::new(&destination, &run);
         if std::env::current_dir().is_ok_and(|current| current == destination.directory) {
             // Messages name files as the user does.
             destination.directory.clear();
         }
         let job = run.job.and_then(|job| JobSpec::try_from(job).ok()).unwrap_or_default();
         let sweep = job.tasks.first().map(|task| Sweep::clone(&task.sweep)).unwrap_or_default();
-        let edits = Edits::new(&destination, run.run.unwrap_or_default().run);
         Download {
+            run: run.run.unwrap_or_default(),
             destination,
             sweep,
             in_place: InPlace::default(),
@@ -49,6 +51,16 @@ impl Download {
         let mut destination = known.unwrap_or_else(|| Destination::here(Vec::new()));
         destination.directory.clear();
         Ok(Download::new(destination, run))
+    }
+
+    /// Spares reruns the files of these elements, which are now in the current directory, if that is all of the run.
+    pub(crate) fn note_fetched(&self, elements: usize, latest_placed_ms: u64) {
+        let Some(known) = record::read(&self.run) else { return };
+        let is_whole = self.run.ended_ms > 0 && elements as u64 == self.run.elements;
+        if is_whole && std::env::current_dir().is_ok_and(|current| current == known.directory) {
+            let fetched = Destination { fetched_before_ms: latest_placed_ms + 1, ..known };
+            record::write(&self.run, &fetched);
+        }
     }
 
     /// Whether a `--get` has a `=HERE`.
@@ -106,13 +118,13 @@ impl Download {
         if element.is_in_place {
             tree = self.in_place.claim(&element.id, dir, tree)?;
         }
-        self.edits().spare(dir, tree)
+        self.edits().spare(element, dir, tree)
     }
 
-    /// Fails if a file of the run is not where it belongs.
-    pub(crate) fn finish(&self, id: &str) -> Result<(), Failure> {
+    /// Fails if a file of the run is not where it belongs. Where failures `are_reported` anyway, their files do not count.
+    pub(crate) fn finish(&self, id: &str, are_reported: bool) -> Result<(), Failure> {
         // The notes about edits are printed in any case.
-        self.in_place.finish(id).and(self.edits().finish())
+        self.in_place.finish(id).and(self.edits().finish(are_reported))
     }
 
     fn edits(&self) -> MutexGuard<'_, Edits> {

@@ -37,6 +37,8 @@ pub(crate) struct Destination {
     /// The files of elements that were placed before this time are there already. A rerun leaves those alone that it
     /// inherits, which the user may have edited since.
     fetched_before_ms: u64,
+    /// When the run was submitted. The clock of the cluster may differ from the one that local files go by.
+    submitted_ms: Option<u64>,
     /// The fingerprints of the uploaded files that may come back.
     originals: BTreeSet<u64>,
     /// Names the record of versions that a run shares with its reruns.
@@ -53,14 +55,17 @@ impl Destination {
             directory: std::env::current_dir().unwrap_or_default(),
             gets,
             fetched_before_ms: 0,
+            submitted_ms: None,
             originals: BTreeSet::new(),
             family: Uuid::new_v4().to_string(),
             uploaded: Vec::new(),
         }
     }
 
-    /// Notes files that were uploaded, so that they are not written if they come back as they were, or were edited.
-    pub(crate) fn add_originals(&mut self, uploaded: &[Original]) {
+    /// Notes that a run is about to be submitted with these files. They are not written if they come back as they were,
+    /// or were edited.
+    pub(crate) fn note_submission(&mut self, uploaded: &[Original]) {
+        self.submitted_ms = Some(system::now_ms());
         let is_named = |one: &&Original| self.gets.iter().any(|get| may_name(&get.path, &one.path));
         for one in uploaded.iter().filter(is_named) {
             self.originals.extend([one.fingerprint, one.fingerprint_in_task]);
@@ -118,11 +123,11 @@ impl Destination {
                 &Destination { fetched_before_ms: latest_ms + 1, ..self.clone() },
             );
         }
-        download.finish(id)
+        download.finish(id, true)
     }
 }
 
-/// Such files are fetched as a local command would have left them, since a report or a log tells what went wrong.
+/// Such files are fetched, since a report or a log tells what went wrong.
 fn note_unsuccessful(elements: &[ElementArtifacts]) {
     if let Some(first) = elements.iter().find(|one| one.is_unsuccessful && has_files(one)) {
         out::note(format!(

@@ -78,11 +78,11 @@ pub(super) fn add_versions(family: &str, versions: &[FileVersion]) -> Option<()>
     File::options().create(true).append(true).open(path).ok()?.write_all(&bytes).ok()
 }
 
-/// Waits for other downloads that replace uploaded files, and keeps them waiting until the file is closed.
-pub(super) fn lock() -> Option<File> {
-    let file = File::create(make_dir()?.join("lock")).ok()?;
+/// Waits for other downloads that hold the lock of this name, and keeps them waiting until the file is closed.
+pub(super) fn lock(name: &str) -> Option<File> {
+    let file = File::create(make_dir()?.join(name)).ok()?;
     if matches!(file.try_lock(), Err(fs::TryLockError::WouldBlock)) {
-        out::note("waiting for another download that replaces uploaded files");
+        out::note("waiting for another download that may write the same files");
         file.lock().ok()?;
     }
     Some(file)

@@ -86,3 +86,53 @@ fn an_output_that_stems_from_the_upload_is_pointed_out() {
         done(ran);
     }
 }
+
+#[test]
+fn a_file_that_was_written_after_the_submission_is_kept_without_any_record() {
+    let node = Home::new().up();
+    write(&node, "out", "earlier");
+    write(&node, "job.yaml", "tasks: [{script: printf new > out, artifacts: [out]}]");
+    done(line(&node, "run --file job.yaml"));
+    for _ in 0..2 {
+        done(line(&node, "artifact get 1"));
+        assert_eq!(read(&node, "out"), "new");
+    }
+
+    write(&node, "out", "mine");
+    refused(line(&node, "artifact get 1"), "written here in the meantime");
+    assert_eq!([read(&node, "out"), read(&node, "out.run-1")], ["mine", "new"]);
+}
+
+#[test]
+fn a_rerun_does_not_bring_back_an_old_upload_over_an_edit() {
+    let node = Home::new().up();
+    write(&node, "code", "old");
+    write(&node, "job.yaml", "tasks: [{files: [code], script: touch out, artifacts: ['.']}]");
+    done(line(&node, "run --file job.yaml"));
+    write(&node, "code", "mine");
+    done(line(&node, "rerun --wait 1"));
+    line(&node, "artifact get 2");
+    assert_eq!(read(&node, "code"), "mine");
+}
+
+#[test]
+fn a_rerun_leaves_alone_what_was_fetched_later() {
+    let node = Home::new().up();
+    let script = "test $WINDLASS_INDEX$WINDLASS_RUN != 21 && printf made > m-$WINDLASS_INDEX";
+    done(sh(&node, "-d --matrix s=1,2 --get m-{s}", &format!(": $WINDLASS_ITEM; {script}")));
+    line(&node, "wait 1");
+    done(line(&node, "artifact get 1"));
+    write(&node, "m-1", "better");
+    done(line(&node, "rerun --failed --wait 1"));
+    assert_eq!([read(&node, "m-1"), read(&node, "m-2")], ["better", "made"]);
+}
+
+#[test]
+fn what_a_failure_has_left_replaces_nothing() {
+    let node = Home::new().up();
+    write(&node, "out", "good");
+    let failed = sh(&node, "--get out", "printf half > out; exit 3");
+    assert_eq!(failed.0.status.code(), Some(3), "{failed}");
+    refused(line(&node, "artifact get 1"), "with what a failure has left");
+    assert_eq!([read(&node, "out"), read(&node, "out.run-1")], ["good", "half"]);
+}

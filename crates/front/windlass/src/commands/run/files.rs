@@ -66,7 +66,7 @@ impl FileArgs {
             return None;
         }
         let mut destination = Destination::here(self.gets().cloned().collect());
-        destination.add_originals(uploaded);
+        destination.note_submission(uploaded);
         Some(destination)
     }
 
