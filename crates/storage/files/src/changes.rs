@@ -63,6 +63,17 @@ impl Stamps {
         Stamps(bytes.as_chunks().0.iter().copied().collect())
     }
 
+    /// Whether the entry with this path below `dir` is as it was.
+    pub fn is_untouched(&self, dir: &Path, path: &[u8]) -> bool {
+        let (parent, name) = beneath::split(path);
+        let Ok(top) = beneath::top(dir) else { return false };
+        let found = beneath::dir(top.as_fd(), parent)
+            .and_then(|dir| statat(dir, name, AtFlags::SYMLINK_NOFOLLOW));
+        found.is_ok_and(|stat| {
+            self.0.contains(&stamp(path, FileType::from_raw_mode(stat.st_mode), &stat))
+        })
+    }
+
     /// The entries below `top` that are not as they were.
     pub(crate) fn changes(&self, top: BorrowedFd<'_>) -> Result<Vec<Change>, Error> {
         let mut changes = Vec::new();

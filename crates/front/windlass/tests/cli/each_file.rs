@@ -148,7 +148,7 @@ fn an_upload_that_comes_back_unchanged_replaces_nothing() {
     }
 
     write(&node, "copy", "other");
-    done(line(&node, "run --upload a.in --get a.in=copy -- true"));
+    done(line(&node, "run --upload a.in --get-optional a.in=copy -- true"));
     assert_eq!(read(&node, "copy"), "a", "elsewhere it is an output like any");
 }
 

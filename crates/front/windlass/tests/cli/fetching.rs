@@ -73,7 +73,6 @@ fn an_output_that_stems_from_the_upload_is_pointed_out() {
     let node = Home::new().up();
     write(&node, "out", "old");
     for (flags, script, is_noted) in [
-        ("--upload out --get out", "true", true),
         ("--upload out --get o*=copy", "true", true),
         ("--upload out --get o*", "touch other", false),
         ("--upload out --get-optional out", "true", false),
@@ -135,4 +134,13 @@ fn what_a_failure_has_left_replaces_nothing() {
     assert_eq!(failed.0.status.code(), Some(3), "{failed}");
     refused(line(&node, "artifact get 1"), "with what a failure has left");
     assert_eq!([read(&node, "out"), read(&node, "out.run-1")], ["good", "half"]);
+}
+
+#[test]
+fn a_named_file_that_is_still_the_uploaded_one_counts_as_missing() {
+    let node = Home::new().up();
+    write(&node, "out", "old");
+    refused(sh(&node, "--upload out --get out", "touch other"), "it has left no new `out`");
+    assert_eq!(sh(&node, "--upload out --get out", "exit 3").0.status.code(), Some(3));
+    done(sh(&node, "--upload out --get out", "printf old > out"));
 }

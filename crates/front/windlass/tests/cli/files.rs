@@ -260,7 +260,7 @@ tasks:
 fn files_arrive_even_if_their_times_and_modes_are_gone() {
     let node = Home::new().up();
     write(&node, "word", "one\n");
-    done(sh(&node, "-d --upload word --get word", "true"));
+    done(sh(&node, "-d --upload word --get-optional word", "true"));
     done(node.windlass(&words("wait 1")));
     done(node.windlass(&words("node drain alpha")));
     done(sh(&node, "-d --upload word", "cat word"));

@@ -57,7 +57,7 @@ fn json_output_matches_the_schemas() {
     check(
         &node,
         "run",
-        &["run", "--json", "--upload", "data/token=in", "--get", "in", "--", "true"],
+        &["run", "--json", "--upload", "data/token=in", "--get", "in", "--", "touch", "in"],
     );
     check(&node, "status", &["status", "--json", "last"]);
     check(&node, "artifact-ls", &["artifact", "ls", "--json", "last"]);

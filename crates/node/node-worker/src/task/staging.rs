@@ -176,12 +176,18 @@ impl Turn {
         let collect = || self.clone().run(Directories::collect);
         let (artifacts, fault) = match self.waiting.until_stored(self.attempt, collect).await {
             Ok(Collected { artifacts: None, .. }) => return,
-            Ok(Collected { artifacts, missing, excess, left_out }) => {
+            Ok(Collected { artifacts, missing, unwritten, excess, left_out }) => {
                 let kept = if left_out.is_empty() { "" } else { " that can be kept" };
                 outcome.results.get_or_insert_default().left_out = left_out;
                 let fault = missing
                     .map(|path| format!("{} `{path}`{kept}", model::Results::MISSING_ARTIFACT));
-                (artifacts, fault.or(excess))
+                let stale = unwritten.map(|path| {
+                    format!(
+                        "{} new `{path}`, only the uploaded one; make that artifact optional if it may stay as it is",
+                        model::Results::MISSING_ARTIFACT
+                    )
+                });
+                (artifacts, fault.or(stale).or(excess))
             }
             Err(Error::Missing) => {
                 outcome.ending = Some(Ending::Gone(Default::default()));

@@ -55,6 +55,9 @@ struct Note {
     artifacts: Vec<String>,
     #[serde(default)]
     optional_artifacts: Vec<String>,
+    /// Those of `artifacts` that came as files of an upload. The task has to write them anew.
+    #[serde(default)]
+    uploaded_artifacts: Vec<String>,
     /// The task's user, if that is not the node's own.
     owner: Option<u32>,
     /// After a restart of the machine, files may lack what was last written to them.
@@ -72,6 +75,10 @@ impl Note {
     fn keeps_changes(&self) -> bool {
         self.artifacts.iter().chain(&self.optional_artifacts).any(|path| path == TaskFiles::CHANGED)
     }
+
+    fn needs_stamps(&self) -> bool {
+        self.keeps_changes() || !self.uploaded_artifacts.is_empty()
+    }
 }
 
 /// The files that all elements get, as they lie in a directory.
@@ -87,6 +94,8 @@ pub(super) struct Collected {
     pub(super) artifacts: Option<Artifacts>,
     /// A path that the task names, and that is not among them.
     pub(super) missing: Option<String>,
+    /// A file that the task names, and that is as it was uploaded.
+    pub(super) unwritten: Option<String>,
     /// Says so if more has changed than is kept.
     pub(super) excess: Option<String>,
     /// Which entries could not be kept, and why.
@@ -160,10 +169,11 @@ impl Directories {
         self.remove(attempt);
         let outer = if is_other { &self.of_others } else { &self.own }.join(name(attempt));
         let dir = outer.join(INNER);
-        let note = Note {
+        let mut note = Note {
             dir: dir.clone(),
             artifacts: wanted.artifacts,
             optional_artifacts: wanted.optional_artifacts,
+            uploaded_artifacts: Vec::new(),
             owner: owner.map(|(uid, _)| uid),
             boot_id: boot_id(),
             is_dumped: stage.checkpoint.as_ref().is_some_and(|checkpoint| checkpoint.criu),
@@ -185,13 +195,18 @@ impl Directories {
         };
         self.uploads.unpack(&own, &dir, owner)?;
 
+        note.uploaded_artifacts = uploaded_among(&note.artifacts, &uploads, &common, &own);
+        if !note.uploaded_artifacts.is_empty() {
+            self.write_note(attempt, &note).map_err(cannot_make(&dir))?;
+        }
+
         let is_reusable = spares::is_worthwhile(&common);
-        if is_reusable || note.keeps_changes() {
+        if is_reusable || note.needs_stamps() {
             let stamps = match stamps {
                 Some(stamps) if own.entries().next().is_none() => stamps,
                 _ => Stamps::take(&dir)?,
             };
-            if note.keeps_changes() {
+            if note.needs_stamps() {
                 fs::write(self.stamps_path(attempt), stamps.to_bytes())
                     .map_err(cannot_make(&dir))?;
             }
@@ -298,7 +313,9 @@ impl Directories {
         let stamps = self.stamps(attempt, &note)?;
         let files::Artifacts { scan, missing, excess } =
             self.scan(&note.dir, &all, &stamps, note.owner)?;
+        let is_untouched = |path: &&String| stamps.is_untouched(&note.dir, path.as_bytes());
         Ok(Collected {
+            unwritten: note.uploaded_artifacts.iter().find(is_untouched).cloned(),
             artifacts: Some(self.store(attempt, &scan)?),
             missing: missing.map(str::to_owned).filter(|path| note.artifacts.contains(path)),
             excess,
@@ -337,9 +354,9 @@ impl Directories {
         self.store(attempt, &state.graft(SAVED_ARTIFACTS.as_bytes(), found.scan)?)
     }
 
-    /// The state of the directory with only its uploads, if the task keeps its changes.
+    /// The state of the directory with only its uploads, if it matters what the task changes.
     fn stamps(&self, attempt: Attempt, note: &Note) -> Result<Stamps, Error> {
-        if !note.keeps_changes() {
+        if !note.needs_stamps() {
             return Ok(Stamps::default());
         }
         let bytes = fs::read(self.stamps_path(attempt)).map_err(|_| Error::Missing)?;
@@ -478,6 +495,26 @@ impl Drop for Directories {
         // It stays while tasks go on in it.
         let _ = fs::remove_dir(&self.of_others);
     }
+}
+
+/// The artifacts that name a file of the `common` uploads. An element's `own` file may be edited in place, which may find
+/// nothing to change, and a file of another task may be passed on.
+fn uploaded_among(
+    artifacts: &[String],
+    uploads: &[Upload],
+    common: &Tree,
+    own: &Tree,
+) -> Vec<String> {
+    let is_of_other_task = |path: &str| {
+        let mut dirs = uploads.iter().map(|upload| &upload.below);
+        dirs.any(|dir| !dir.is_empty() && Path::new(path).starts_with(dir))
+    };
+    let is_uploaded = |path: &String| {
+        matches!(common.get(path.as_bytes()), Some(Entry::File { .. }))
+            && own.get(path.as_bytes()).is_none()
+            && !is_of_other_task(path)
+    };
+    artifacts.iter().filter_map(|text| model::job::normal_path(text)).filter(is_uploaded).collect()
 }
 
 fn cannot_make(dir: &Path) -> impl Fn(io::Error) -> Error {
