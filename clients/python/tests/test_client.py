@@ -4,11 +4,12 @@ import os
 import pty
 import subprocess
 import sys
+import threading
 from pathlib import Path
 
 import pytest
 
-from windlass import Client, Refused, Unreachable, WindlassError
+from windlass import Client, Refused, Unreachable, WindlassError, notices, outcome
 
 
 def text(run, stream="stdout"):
@@ -77,6 +78,20 @@ def test_a_download_replaces_no_local_work(client):
         failed.download("out", "notes")
     names = ["notes", f"notes.run-{run.id}", f"notes.run-{failed.id}"]
     assert [Path(name).read_text() for name in names] == ["mine", "1", "half"]
+
+
+def test_threads_that_find_written_files_together_warn_once(client, monkeypatch):
+    run = client.submit(["touch", "out"], artifacts=["out"])
+    told, together = [], threading.Barrier(2, timeout=60)
+    monkeypatch.setattr(notices, "warn", told.append)
+    monkeypatch.setattr(run, "artifacts", lambda _: [{"files": [], "turn": together.wait()}])
+    tell = outcome.tell_of_written
+    threads = [threading.Thread(target=tell, args=(run, name, ["x"], None)) for name in "ab"]
+    for thread in threads:
+        thread.start()
+    for thread in threads:
+        thread.join()
+    assert len(told) == 1
 
 
 def test_a_list_is_read_across_its_pages(client):

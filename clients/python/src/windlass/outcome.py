@@ -1,6 +1,7 @@
 """Turns an element that has ended into what its calls have returned and raised."""
 
 import json
+import threading
 import weakref
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -35,6 +36,7 @@ NOT_EXECUTED = (126, 127)
 Outcome = tuple[list[Any], BaseException | None]
 
 _TOLD: weakref.WeakSet[Run] = weakref.WeakSet()
+_TOLD_LOCK = threading.Lock()
 
 
 def read(run: Run, element: dict[str, Any]) -> Outcome:
@@ -100,13 +102,20 @@ def tell_of_written(run: Run, name: str, written: list[str], select: str | None)
 
     kept = {file["path"] for element in run.artifacts(select) for file in element["files"]}
     if dropped := sorted(set(written) - kept):
-        _TOLD.add(run)
         hint = f"keep files with `Executor(artifacts=[{dropped[0]!r}])`, or write to a shared path"
-        notices.warn(f"{name} has written {_some(dropped)}, which is deleted when it ends; {hint}")
+        _tell_once(run, f"{name} has written {_some(dropped)}, which is deleted when it ends; {hint}")
     elif CHANGED in task.get("optional_artifacts", ()):
-        _TOLD.add(run)
         hint = f"`windlass artifact get {run.id}` fetches what it has left"
-        notices.warn(f"{name} has written {_some(written)} in a directory of its own; {hint}")
+        _tell_once(run, f"{name} has written {_some(written)} in a directory of its own; {hint}")
+
+
+def _tell_once(run: Run, text: str) -> None:
+    """Several threads may have found something to tell while they were asking the node."""
+    with _TOLD_LOCK:
+        if run in _TOLD:
+            return
+        _TOLD.add(run)
+    notices.warn(text)
 
 
 def _some(files: list[str]) -> str:
