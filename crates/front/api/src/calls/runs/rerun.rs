@@ -1,5 +1,8 @@
 //! The call that repeats a run, with the same job or with a corrected one.
 
+use std::path::Path;
+
+use model::job::normal_path;
 use model::{Hinted, JobId, JobSpec, Purpose, Role, Source, TaskFiles, TaskSpec, Upload};
 use node_services::Refused;
 use node_services::rerun::Changes;
@@ -154,20 +157,19 @@ fn aim_of(run: &JobSpec) -> model::job::Aim {
 
 /// Gives each upload its new content, in all tasks that have it.
 fn replace_uploads(job: &mut JobSpec, uploads: Vec<Upload>) -> Result<(), Refused> {
-    let place = |upload: &Upload| Upload::parts(&upload.path).ok().map(|(_, to)| to);
-    let has_own = |task: &TaskSpec| task.files.uploads.iter().any(|one| task.is_per_element(one));
-    let of_elements = if job.tasks.iter().any(has_own) {
+    let of_elements = if job.tasks.iter().any(has_uploads_per_element) {
         ", and only a new run can replace the files of single elements"
     } else {
         ""
     };
     for new in uploads.iter().take(TaskFiles::ENTRIES_MAX) {
-        let with_files = job.tasks.iter_mut().filter(|task| !task.files.uploads.is_empty());
-        let all = with_files.flat_map(|task| &mut task.files.uploads);
-        let (same, others): (Vec<_>, Vec<_>) = all.partition(|old| place(old) == place(new));
-        if same.is_empty() {
-            let mut paths =
-                Vec::from_iter(others.iter().take(5).map(|old| format!("`{}`", old.path)));
+        let mut is_used = false;
+        for task in job.tasks.iter_mut().filter(|task| !task.files.uploads.is_empty()) {
+            is_used |= replace_upload(task, new);
+        }
+        if !is_used {
+            let all = job.tasks.iter().flat_map(|task| &task.files.uploads);
+            let mut paths = Vec::from_iter(all.take(5).map(|old| format!("`{}`", old.path)));
             paths.dedup();
             let has = if paths.is_empty() { "none".to_owned() } else { paths.join(", ") };
             return Err(invalid(format!(
@@ -175,12 +177,43 @@ fn replace_uploads(job: &mut JobSpec, uploads: Vec<Upload>) -> Result<(), Refuse
                 new.path
             )));
         }
-        for old in same {
-            old.clone_from(new);
-        }
     }
     match uploads.len() {
         ..=TaskFiles::ENTRIES_MAX => Ok(()),
         _ => Err(invalid("uploads: there are more than 1,000")),
     }
+}
+
+/// Replaces an upload of a task, or a part of one. Returns false if it has none such.
+fn replace_upload(task: &mut TaskSpec, new: &Upload) -> bool {
+    let place = |upload: &Upload| Upload::parts(&upload.path).ok().map(|(_, to)| to);
+    // An element's own file would hide the new one.
+    let may_add = !has_uploads_per_element(task);
+    let uploads = &mut task.files.uploads;
+    if uploads.iter().any(|old| place(old) == place(new)) {
+        for old in uploads.iter_mut().filter(|old| place(old) == place(new)) {
+            old.clone_from(new);
+        }
+    } else if may_add && uploads.iter().any(|old| is_part_of(new, old)) {
+        uploads.push(new.clone());
+    } else {
+        return false;
+    }
+
+    // A later upload wins, and the parts that were sent earlier must not.
+    uploads.sort_by_key(|old| !is_part_of(old, new));
+    true
+}
+
+fn has_uploads_per_element(task: &TaskSpec) -> bool {
+    task.files.uploads.iter().any(|upload| task.is_per_element(upload))
+}
+
+/// Whether one upload lies within another, both where it was read and in the task's directory.
+fn is_part_of(inner: &Upload, outer: &Upload) -> bool {
+    if inner.path.contains('=') || outer.path.contains('=') {
+        return false;
+    }
+    let paths = normal_path(&inner.path).zip(normal_path(&outer.path));
+    paths.is_some_and(|(inner, outer)| inner != outer && Path::new(&inner).starts_with(&outer))
 }

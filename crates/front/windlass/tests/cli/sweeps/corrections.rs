@@ -69,6 +69,21 @@ fn a_rerun_takes_a_new_upload_and_more_memory() {
 }
 
 #[test]
+fn a_rerun_takes_one_file_of_an_uploaded_directory() {
+    let node = Home::new().up();
+    std::fs::create_dir(node.home().path().join("src")).unwrap();
+    write(&node, "src/t.sh", "exit 1");
+    line(&node, "run --upload src -- sh src/t.sh");
+    write(&node, "src/t.sh", "exit 2");
+    assert_eq!(line(&node, "rerun --wait --upload src/t.sh 1").0.status.code(), Some(2));
+    write(&node, "src/t.sh", "exit 3");
+    assert_eq!(line(&node, "rerun --wait --upload src 2").0.status.code(), Some(3));
+
+    write(&node, "other", "");
+    refused(line(&node, "rerun --upload other 1"), "the run has no upload `other`");
+}
+
+#[test]
 fn the_rerun_of_a_tick_says_that_its_files_are_old_and_that_a_file_does_not_repair_it() {
     let node = Home::new().up();
     write(&node, "load.sh", "false");
