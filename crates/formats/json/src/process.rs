@@ -171,6 +171,8 @@ impl Process {
             terminal: self.terminal,
             port: self.port,
             wait_for_background: self.wait_for_background,
+            // They describe one submission, so a job that is read back and sent again must not have them.
+            expected_files: Vec::new(),
             ulimits: ulimits(self.ulimits, fault),
             replace: self.replace.unwrap_or_default(),
             raw_words: raw_words(self.raw_words, fault),

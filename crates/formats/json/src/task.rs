@@ -256,7 +256,7 @@ impl From<&TaskSpec> for Task {
             max_failed: task.max_failed.map(MaxFailed::from),
             runner: task.runner.into(),
             container: task.container.get().map(Container::from),
-            process: task.process.get().map(Process::from),
+            process: task.process.get().map(Process::from).filter(|one| *one != Process::default()),
             files: task.files.uploads.iter().map(Upload::from).collect(),
             artifacts: artifacts.to_vec(),
             optional_artifacts: optional_artifacts.to_vec(),

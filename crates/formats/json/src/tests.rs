@@ -70,6 +70,7 @@ fn full() -> job::Job {
         terminal: true,
         port: true,
         wait_for_background: true,
+        expected_files: Vec::new(),
         raw_words: vec![model::RawWord { position: 4, bytes: vec![0xff] }],
     };
     let constraint = |text| vec![model::Constraint::parse(text).unwrap()];

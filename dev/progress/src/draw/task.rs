@@ -238,6 +238,8 @@ impl Draw<'_> {
             port: self.has(F::Port),
             // Exempt: decisions treat it like a directory.
             stdin: None,
+            // Exempt: decisions see at most a failed start.
+            expected_files: Vec::new(),
             // Exempt: decisions see these at most as a capability and a level, like `port`, or as a path, like `cwd`.
             merge_output: false,
             wait_for_background: false,

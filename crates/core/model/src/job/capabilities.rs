@@ -209,6 +209,7 @@ impl Capabilities {
             wait_for_background,
             merge_output: _,
             replace: _,
+            expected_files: _,
         } = process;
         Self::NONE
             .with(Self::STDIN, stdin.is_some())

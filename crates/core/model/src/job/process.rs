@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use super::expected_file::ExpectedFile;
 use super::output::OutputFiles;
 use super::slurm::SlurmJob;
 use crate::text::InvalidAmount;
@@ -35,6 +36,8 @@ pub struct ProcessOptions {
     pub port: bool,
     /// Whether an attempt whose main process has exited with 0 lasts until all its processes have ended.
     pub wait_for_background: bool,
+    /// Files that its command names, of which a node must not have a stale copy.
+    pub expected_files: Vec<ExpectedFile>,
 }
 
 impl ProcessOptions {

@@ -62,7 +62,7 @@ impl TaskSpec {
             self.env.len() + self.secrets.len() + self.named_secrets.len(),
             self.locks.iter().count() + self.counted.iter().count(),
             self.files.uploads.len() + self.container.volumes.len() + self.limits.io.len(),
-            process.ulimits.len() + process.raw_words.len(),
+            process.ulimits.len() + process.raw_words.len() + process.expected_files.len(),
         ];
         let single = single + process.slurm.as_ref().map_or(0, |slurm| slurm.exported.len());
         let single = single + self.sweep.get().map_or(0, super::Sweep::values);

@@ -488,6 +488,11 @@ mod tests {
             terminal: true,
             port: true,
             wait_for_background: true,
+            expected_files: vec![model::job::ExpectedFile {
+                path: "t.sh".into(),
+                digest: 7,
+                since_ms: 8,
+            }],
             raw_words: vec![RawWord { position: 1, bytes: vec![0xff] }],
         }
         .into();

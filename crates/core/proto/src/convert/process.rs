@@ -3,7 +3,8 @@
 use model::job::output::OutputFiles;
 use model::job::slurm::SlurmJob;
 use model::job::{
-    Constraint, NodeSelection, ProcessOptions, RawWord, SignalTarget, Ulimit, UlimitResource,
+    Constraint, ExpectedFile, NodeSelection, ProcessOptions, RawWord, SignalTarget, Ulimit,
+    UlimitResource,
 };
 
 use super::InvalidField;
@@ -33,6 +34,7 @@ impl From<&ProcessOptions> for job::Process {
             terminal: process.terminal,
             port: process.port,
             wait_for_background: process.wait_for_background,
+            expected_files: process.expected_files.iter().map(Into::into).collect(),
             slurm: process.slurm.clone().map(
                 |SlurmJob { script, exported, numbers_elements, exclusive }| job::Slurm {
                     script,
@@ -72,6 +74,7 @@ impl TryFrom<job::Process> for ProcessOptions {
             terminal: process.terminal,
             port: process.port,
             wait_for_background: process.wait_for_background,
+            expected_files: process.expected_files.into_iter().map(Into::into).collect(),
             raw_words: process.raw_words.into_iter().map(raw_word).collect(),
             output: OutputFiles {
                 stdout: process.output,
@@ -87,6 +90,18 @@ impl TryFrom<job::Process> for ProcessOptions {
                 },
             ),
         })
+    }
+}
+
+impl From<&ExpectedFile> for job::ExpectedFile {
+    fn from(file: &ExpectedFile) -> Self {
+        job::ExpectedFile { path: file.path.clone(), digest: file.digest, since_ms: file.since_ms }
+    }
+}
+
+impl From<job::ExpectedFile> for ExpectedFile {
+    fn from(job::ExpectedFile { path, digest, since_ms }: job::ExpectedFile) -> Self {
+        ExpectedFile { path, digest, since_ms }
     }
 }
 

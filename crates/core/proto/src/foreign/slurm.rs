@@ -37,6 +37,7 @@ impl Task {
         self.command = command;
         if let Some(process) = &mut self.process {
             process.raw_words.clear();
+            process.expected_files.clear();
             (process.output, process.error, process.slurm, process.terminal) = Default::default();
         }
         self.secrets.retain(|secret| secret.name != ENVIRONMENT);

@@ -11,6 +11,7 @@ use std::os::fd::RawFd;
 
 use model::UlimitResource;
 
+use super::expected::RawExpected;
 use super::is_file_server_error;
 use super::syscall::call;
 use super::ulimits::RawUlimit;
@@ -36,6 +37,8 @@ pub(super) struct ChildContext {
     pub(super) cwd: *const c_char,
     /// The paths of the node that its container will mount.
     pub(super) mounted: *const [CString],
+    /// The files of which it must not have a stale copy.
+    pub(super) expected: *const [RawExpected],
     /// The paths to try, in this order, ending with a null pointer. If there are none, the child
     /// exits without an error.
     pub(super) programs: *const *const c_char,
@@ -77,6 +80,8 @@ pub enum Step {
     Directory,
     /// Looking at the paths that its container mounts.
     Mounted,
+    /// Comparing the expected file at this position, which is stale.
+    Expected(usize),
     /// Opening the output files that its task names, in the prologue.
     Output,
     /// Executing its program.
@@ -139,6 +144,10 @@ pub(super) unsafe fn prepare(context: &ChildContext) -> Result<(), (Step, i32)> 
         limit_itself(context)?;
         check(Step::Directory, call(libc::SYS_chdir, [context.cwd as usize, 0, 0, 0, 0]))?;
         look_at_mounted(context)?;
+        let expected = &*context.expected;
+        if let Some(at) = expected.iter().position(RawExpected::is_stale) {
+            return Err((Step::Expected(at), libc::EINVAL));
+        }
         die_with_parent(context.parent)?;
 
         let none = 0_u64;

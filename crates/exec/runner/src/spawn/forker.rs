@@ -19,6 +19,7 @@ use std::ptr::null;
 use std::time::Duration;
 
 use model::Ulimit;
+use model::job::ExpectedFile;
 use prost::Message;
 use rustix::net::{
     RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer,
@@ -26,6 +27,7 @@ use rustix::net::{
 };
 
 use super::child::{self, ChildContext, Credentials, Step};
+use super::expected::RawExpected;
 use super::template::{ExecPointers, ProcessTemplate};
 use super::ulimits::RawUlimit;
 use super::{CLONE_INTO_CGROUP, CloneArgs, Pid, files_limit, syscall};
@@ -61,6 +63,8 @@ struct Order {
     ulimits: Vec<String>,
     #[prost(bytes = "vec", repeated, tag = 8)]
     mounted: Vec<Vec<u8>>,
+    #[prost(message, repeated, tag = 9)]
+    expected: Vec<proto::job::ExpectedFile>,
 }
 
 /// The spawner's end.
@@ -124,6 +128,7 @@ impl Forked {
             nice: template.options.nice,
             ulimits: template.ulimits.iter().map(|raw| raw.ulimit().to_string()).collect(),
             mounted: template.mounted.iter().map(|path| path.to_bytes().to_vec()).collect(),
+            expected: template.options.expected_files.iter().map(Into::into).collect(),
         };
         // With its length, so that a part of it is never taken for the whole.
         let sent = self.socket.write_all(&order.encode_length_delimited_to_vec());
@@ -139,7 +144,8 @@ fn steps(ulimits: &[RawUlimit]) -> impl Iterator<Item = Step> {
     use Step::{Descriptors, Directory, Enter, Exec, Limits, Mounted, Nice, Output, Session, User};
     let of_all =
         [Enter, Session, Descriptors, Limits, User, Nice, Directory, Mounted, Output, Exec];
-    of_all.into_iter().chain(ulimits.iter().map(|ulimit| Step::Ulimit(ulimit.resource)))
+    let of_ulimits = ulimits.iter().map(|ulimit| Step::Ulimit(ulimit.resource));
+    of_all.into_iter().chain(of_ulimits).chain((0..ExpectedFile::COUNT_MAX).map(Step::Expected))
 }
 
 /// The socket at which the spawner waits for a forked process. Dropping it tells the spawner that the start is over.
@@ -234,6 +240,8 @@ fn become_task(mut files: Vec<OwnedFd>, supervisor: Pid) -> Option<(Vec<OsString
     let cwd = CString::new(order.cwd).ok()?;
     let mounted = order.mounted.into_iter().map(|path| CString::new(path).ok());
     let mounted = mounted.collect::<Option<Vec<_>>>()?;
+    let expected = Vec::from_iter(order.expected.into_iter().map(ExpectedFile::from));
+    let expected = RawExpected::all(&expected).ok()?;
     let file = |at: usize| files.get(at).map_or(-1, AsRawFd::as_raw_fd);
     let context = ChildContext {
         cgroups: [3, 4, 5, 6, 7].map(file),
@@ -255,6 +263,7 @@ fn become_task(mut files: Vec<OwnedFd>, supervisor: Pid) -> Option<(Vec<OsString
         ulimits_count: ulimits.len(),
         cwd: cwd.as_ptr(),
         mounted: &raw const *mounted,
+        expected: &raw const *expected,
         programs: null(),
         argv: null(),
         envp: null(),

@@ -19,6 +19,7 @@
 //! of the task.
 
 mod child;
+mod expected;
 pub(crate) mod forker;
 mod replace;
 mod results;
@@ -218,6 +219,7 @@ impl Spawner {
             terminal: _,
             port: _,
             wait_for_background: _,
+            expected_files: _,
         } = template.options;
 
         let owner = template.user.as_ref().map(|user| user.uid);
@@ -241,6 +243,7 @@ impl Spawner {
             ulimits_count: template.ulimits.len(),
             cwd: template.cwd.as_ptr(),
             mounted: &raw const *template.mounted,
+            expected: &raw const *template.expected,
             programs: self.pointers.programs.as_ptr(),
             argv: self.pointers.argv.as_ptr(),
             envp: self.pointers.envp.as_ptr(),
@@ -297,6 +300,7 @@ impl Spawner {
             ulimits_count: 0,
             cwd: c"/".as_ptr(),
             mounted: &[],
+            expected: &[],
             programs: null(),
             argv: null(),
             envp: null(),

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use model::{Attempt, Fence, ProcessOptions};
 
+use super::expected::RawExpected;
 use super::replace::{ReplacedWord, replacement};
 use super::results::ResultFiles;
 use super::stdin::StdinFile;
@@ -36,6 +37,8 @@ pub struct ProcessTemplate {
     pub(super) options: ProcessOptions,
     /// Those of `options`, as the kernel takes them.
     pub(super) ulimits: Vec<RawUlimit>,
+    /// The same for its expected files.
+    pub(super) expected: Vec<RawExpected>,
     pub(super) stdin: Option<Arc<StdinFile>>,
     /// Where its attempts write their results.
     pub results: Option<ResultFiles>,
@@ -79,6 +82,7 @@ impl ProcessTemplate {
             user,
             options: options.clone(),
             ulimits: options.ulimits.iter().map(RawUlimit::from).collect(),
+            expected: RawExpected::all(&options.expected_files)?,
             stdin: None,
             results: None,
             has_prologue: false,
@@ -136,6 +140,16 @@ impl ProcessTemplate {
                 hard: limit.rlim_max,
             };
         self.ulimits.iter().map(message).collect()
+    }
+
+    /// The path of the expected file at this position.
+    pub fn expected_path(&self, at: usize) -> &str {
+        self.options.expected_files.get(at).map_or("", |file| file.path.as_str())
+    }
+
+    /// The value of a variable that all its attempts have.
+    pub fn variable(&self, name: &str) -> Option<&str> {
+        self.env.iter().find_map(|one| one.to_str().ok()?.strip_prefix(name)?.strip_prefix('='))
     }
 
     /// The file mode creation mask.

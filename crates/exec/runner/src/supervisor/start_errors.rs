@@ -88,6 +88,15 @@ fn missing_output_directory(prepared: &PreparedTask) -> NotStarted {
     NotStarted::NoDirectory(format!("cannot write output to `{named}`: its directory is missing"))
 }
 
+/// The reason for an attempt whose node has a stale copy of the expected file at this position.
+fn stale_copy(prepared: &PreparedTask, at: usize) -> NotStarted {
+    let path = prepared.template.expected_path(at);
+    let node = prepared.template.variable(task_variables::NODE_NAME).unwrap_or("its node");
+    NotStarted::Refused(format!(
+        "`{path}` on {node} differs from the submitter's; send files along with `--upload`, or give `--cwd .` to use each node's own"
+    ))
+}
+
 /// Turns a failure to spawn into the reason that the outcome reports.
 pub(super) fn classify(
     prepared: &PreparedTask,
@@ -115,6 +124,7 @@ pub(super) fn classify(
         Step::Exec => NotStarted::NotExecutable(format!("cannot execute `{program}`: {error}")),
         Step::Directory => directory_error(prepared, error),
         Step::Mounted => start_error(format!("cannot reach a path that it mounts: {error}"), error),
+        Step::Expected(at) => stale_copy(prepared, at),
         Step::Output if errno == libc::ENOENT => missing_output_directory(prepared),
         Step::Output => start_error(format!("cannot open its output file: {error}"), error),
         Step::Nice => start_error(format!("cannot set its nice value: {error}"), error),

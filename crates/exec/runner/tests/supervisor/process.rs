@@ -1,5 +1,6 @@
 //! The options of a task's process.
 
+use model::job::ExpectedFile;
 use model::{Ending, NotStarted, Outcome, ProcessOptions, RawWord, TaskSpec, Ulimit};
 use proto::supervisor::to_supervisor::Kind as Request;
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
@@ -37,6 +38,33 @@ fn umask_nice_value_and_limits_are_those_of_the_task() {
     node.start(&spec, &[1]);
     let found = String::from_utf8(stdout(&mut node, 1)).unwrap();
     assert_eq!(found, "0027\n19\n300\n400\n1000\n2000\n");
+}
+
+#[test]
+fn a_task_does_not_start_with_a_stale_copy_of_its_script() {
+    let mut node = Node::new();
+    let script = node.path("t.sh");
+    std::fs::write(&script, "old").unwrap();
+    let future_ms = system::now_ms() + 60_000;
+
+    let cases = [
+        ("t.sh", "old", future_ms, "", false),
+        ("t.sh", "new", future_ms, "", true),
+        ("t.sh", "new", future_ms, "log", true),
+        ("t.sh", "new", 1, "", false),
+        ("missing", "new", future_ms, "", false),
+    ];
+    for (index, (path, content, since_ms, output, is_stale)) in (1..).zip(cases) {
+        let mut spec = shell("true");
+        spec.cwd = script.parent().unwrap().display().to_string();
+        spec.process.output.stdout = output.to_owned();
+        let digest = ExpectedFile::digest_with(ExpectedFile::EMPTY, content.as_bytes());
+        spec.process.expected_files = vec![ExpectedFile { path: path.into(), digest, since_ms }];
+
+        let outcome = node.run(&spec, index);
+        assert_eq!(outcome.describe().contains("`--upload`"), is_stale, "{index}: {outcome:?}");
+        assert_eq!(outcome.ending == Ending::Exited { code: 0 }, !is_stale, "{index}: {outcome:?}");
+    }
 }
 
 /// Runs an attempt as a user without special rights.

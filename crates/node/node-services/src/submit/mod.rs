@@ -197,6 +197,12 @@ impl Submissions<'_> {
         origin: Origin<'_>,
     ) -> Result<Submitted, Refused> {
         let begun_us = self.is_traced.then(system::now_us);
+        // Control nodes of the previous release would lose them, and so differ from the others.
+        if spec.has_expected_files()
+            && self.state.applied_view().state.level() < model::level::SAFE_DEFAULTS
+        {
+            spec.remove_expected_files();
+        }
         let has_many_tasks = spec.tasks.len() >= TASKS_MANY_MIN;
         let check = || (spec.faults(), spec.level(), proto::encode_job(&spec));
         let (mut faults, level, mut job) =

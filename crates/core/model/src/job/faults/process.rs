@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{Faults, is_scoped_name, limits};
-use crate::job::{NodeSelection, ProcessOptions, TaskSpec, script_position};
+use crate::job::{ExpectedFile, NodeSelection, ProcessOptions, TaskSpec, script_position};
 use crate::{counted, gpus};
 
 impl Faults {
@@ -21,6 +21,7 @@ impl Faults {
             terminal: _,
             port,
             wait_for_background,
+            expected_files,
         } = &*task.process;
 
         if *port {
@@ -33,6 +34,16 @@ impl Faults {
                 "cannot be used in a container or with `criu`; `wait` in the command instead";
             self.check(is_plain, "process.wait_for_background", problem);
         }
+        let is_path = |file: &ExpectedFile| {
+            file.path.len() <= ExpectedFile::PATH_BYTES_MAX && !file.path.contains('\0')
+        };
+        let are_few = expected_files.len() <= ExpectedFile::COUNT_MAX;
+        let problem = "must be at most 4 paths of at most 255 bytes";
+        self.check(
+            are_few && expected_files.iter().all(is_path),
+            "process.expected_files",
+            problem,
+        );
         let is_umask = umask.is_none_or(|umask| umask <= 0o777);
         self.check(is_umask, "process.umask", "must be 0 to 0777");
         let is_nice = nice.is_none_or(|nice| (-20..=19).contains(&nice));

@@ -47,7 +47,7 @@ pub(super) struct JobArgs {
     secrets: SecretArgs,
     /// Run in DIR (default: the current directory)
     #[arg(long, value_name = "DIR")]
-    cwd: Option<PathBuf>,
+    pub(super) cwd: Option<PathBuf>,
     #[command(flatten)]
     pub(super) files: FileArgs,
     #[command(flatten)]

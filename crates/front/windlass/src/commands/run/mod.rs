@@ -16,6 +16,7 @@ mod items;
 mod job;
 mod limits;
 mod lines;
+mod named_files;
 mod nodes;
 mod outlast;
 pub(crate) mod policy;
@@ -295,6 +296,9 @@ async fn command(args: &Args, target: &Target, verbose: bool) -> Result<u8, Fail
         Some(definition) => schedule::register(&client, definition, args.json).await,
         None => {
             job.alerts = args.alerts.alerts();
+            if args.job.cwd.is_none() {
+                named_files::expect(&mut job.tasks[0], here);
+            }
             start(args, client, Work::Job(job, originals), verbose).await
         }
     }

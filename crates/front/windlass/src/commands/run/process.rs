@@ -91,6 +91,7 @@ impl ProcessArgs {
             terminal: false,
             port: self.port,
             wait_for_background: self.wait_for_background,
+            expected_files: Vec::new(),
         }
     }
 }

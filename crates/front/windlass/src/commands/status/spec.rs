@@ -316,6 +316,7 @@ fn process(process: &ProcessOptions) -> Vec<String> {
         terminal,
         port,
         wait_for_background,
+        expected_files: _,
     } = process;
 
     let mut parts = Vec::new();
