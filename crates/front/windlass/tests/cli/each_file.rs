@@ -110,6 +110,17 @@ fn what_cannot_work_is_refused_before_anything_runs() {
 }
 
 #[test]
+fn the_index_of_slurm_is_refused_in_a_script_file_too() {
+    let node = with_files(&[
+        ("slurm.sh", "#SBATCH -a 1-2\necho $SLURM_ARRAY_TASK_ID\n"),
+        ("both.sh", "echo ${SLURM_ARRAY_TASK_ID:-1}\n"),
+    ]);
+    refused(line(&node, "run --array 1-2 --upload slurm.sh -- sh slurm.sh"), "$WINDLASS_INDEX");
+    done(line(&node, "run --array 1-2 -- sh both.sh"));
+    done(line(&node, "run -- sh slurm.sh"));
+}
+
+#[test]
 fn no_file_replaces_that_of_another_element_or_stems_from_a_failure() {
     let node = with_files(&[("a.txt", "a"), ("b.txt", "b")]);
     let collided =

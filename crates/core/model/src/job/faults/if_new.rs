@@ -39,6 +39,17 @@ impl JobSpec {
     }
 }
 
+impl TaskSpec {
+    /// What would go wrong in a file with this shell script that it runs. Only its submitter can read that.
+    pub fn problem_of_script(&self, text: &str) -> Option<String> {
+        // Such a script is made for both, or writes another for Slurm.
+        if text.contains("WINDLASS_INDEX") || text.contains("sbatch") {
+            return None;
+        }
+        placeholders::index_of_slurm_in(self, text)
+    }
+}
+
 fn problems(task: &TaskSpec, has_params: bool) -> impl Iterator<Item = (&'static str, String)> {
     let output = &task.process.output;
     let files = [("process.output", &output.stdout), ("process.error", &output.stderr)];

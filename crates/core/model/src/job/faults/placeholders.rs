@@ -281,12 +281,17 @@ pub(super) fn unknown_param(task: &TaskSpec, known: &[String]) -> Option<String>
 
 /// Finds Slurm's variable for the index in the script of an array that does not come from `sbatch`.
 pub(super) fn index_of_slurm(task: &TaskSpec) -> Option<String> {
+    task.array?;
+    index_of_slurm_in(task, &task.command[script_position(&task.command)?])
+}
+
+/// The same for a shell script with this text that the task runs.
+pub(super) fn index_of_slurm_in(task: &TaskSpec, text: &str) -> Option<String> {
     const INDEX: &str = "SLURM_ARRAY_TASK_ID";
     if task.array.is_none() || task.process.slurm.is_some() || has_variable(task, INDEX) {
         return None;
     }
 
-    let text = &task.command[script_position(&task.command)?];
     let is_empty =
         text.contains(INDEX) && !has_default(text, INDEX) && Script::parse(text).lacks(INDEX);
     is_empty.then(|| {

@@ -282,6 +282,9 @@ async fn command(args: &Args, target: &Target, verbose: bool) -> Result<u8, Fail
         job = args.job.job_with(&uploaded)?;
     }
     let here = Path::new(".");
+    if args.job.cwd.is_none() {
+        named_files::check_script(&job.tasks[0], here)?;
+    }
     let mut originals =
         transfer::upload_per_element(&mut client, &mut job.tasks[0], &listed, here, false).await?;
     originals.extend(transfer::upload(&mut client, &mut job, here, false).await?);

@@ -5,7 +5,9 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use model::TaskSpec;
-use model::job::ExpectedFile;
+use model::job::{ExpectedFile, is_shell};
+
+use crate::failure::Failure;
 
 /// So many words are looked at, since each costs a system call.
 const WORDS_MAX: usize = 200;
@@ -38,6 +40,26 @@ pub(super) fn expect(task: &mut TaskSpec, directory: &Path) {
     if !files.is_empty() {
         task.process.expected_files = files;
     }
+}
+
+/// Refuses a task whose shell script, which is a file in `directory`, cannot work.
+pub(super) fn check_script(task: &TaskSpec, directory: &Path) -> Result<(), Failure> {
+    let (path, is_for_shell) = match &task.command[..] {
+        [program, path, ..] if is_shell(program) => (path, true),
+        [path, ..] if path.contains('/') => (path, false),
+        _ => return Ok(()),
+    };
+    let Some((content, _)) = read_small(&directory.join(path)) else { return Ok(()) };
+
+    let text = String::from_utf8_lossy(&content);
+    let interpreter = text.lines().next().and_then(|line| line.strip_prefix("#!"));
+    let names_shell = interpreter.is_some_and(|line| line.split_whitespace().any(is_shell));
+    if (is_for_shell || names_shell)
+        && let Some(problem) = task.problem_of_script(&text)
+    {
+        return Err(Failure::usage(format!("in `{path}`, {problem}")));
+    }
+    Ok(())
 }
 
 /// The content of a small regular file, and when it was last changed.
