@@ -29,6 +29,8 @@ pub const STEP_PARENT: &str = "srun";
 pub const JOIN_COMMAND: [&str; 2] = ["/proc/self/exe", "__join_job"];
 /// The variable that tells that command the id of the attempt's main process.
 pub const MAIN_PID: &str = "WINDLASS_MAIN_PID";
+/// The variable with the first letter of `--open-mode`, if that was given.
+pub const OPEN_MODE: &str = "SLURM_OPEN_MODE";
 /// The variable with the dependencies of a job, as they were given to `sbatch`.
 const DEPENDENCY: &str = "SLURM_JOB_DEPENDENCY";
 /// Indices of arrays are below this.

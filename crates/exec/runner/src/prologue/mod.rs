@@ -19,7 +19,7 @@ use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode, Stdio};
 
 use model::job::output::{Placeholders, is_shared};
-use model::job::slurm::{ElementNumbers, NO_INDEX, element_id};
+use model::job::slurm::{ElementNumbers, NO_INDEX, OPEN_MODE, element_id};
 use model::{Attempt, RunId};
 use prost::Message;
 use proto::job::Array;
@@ -80,12 +80,13 @@ fn prepare(words: Vec<OsString>, mut starting: Starting) -> io::Result<Command> 
     };
 
     let attempt: u32 = number(task_variables::ATTEMPT);
+    let must_truncate = order.is_slurm && variable(OPEN_MODE) == "t";
     let mut open = |pattern: &str| {
         if pattern.is_empty() {
             return Ok(None);
         }
         let name = values.expand(pattern).map_err(io::Error::other)?;
-        let is_shared = order.has_siblings && is_shared(pattern);
+        let is_shared = order.has_siblings && !must_truncate && is_shared(pattern);
         let opened = NamedFile::open(name.clone(), order.append || attempt > 1, is_shared);
         opened.map(Some).map_err(|error| {
             // Another node may do better. It would not with a relative path, whose working directory exists.

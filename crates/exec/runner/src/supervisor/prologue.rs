@@ -41,18 +41,19 @@ pub(super) fn order(
     let masked =
         masked.into_iter().map(|masked_value| Secret { masked_value, ..Secret::default() });
 
-    // The elements of a batch job empty a file that they share, as in Slurm.
     let is_several =
         spec.items.is_some() || spec.array.as_ref().is_some_and(|array| array.first != array.last);
+    // Only the first member of a batch job on several nodes has its files.
+    let is_slurm_gang = slurm.is_some() && spec.gang.is_some();
 
     Some(Prologue {
-        has_siblings: is_several && slurm.is_none(),
+        has_siblings: is_several && !is_slurm_gang,
         masked: masked.collect(),
         output: files.stdout,
         error: files.stderr,
         append: files.append,
         merge_output: options.merge_output,
-        is_array: spec.array.is_some() && (spec.gang.is_none() || slurm.is_none()),
+        is_array: spec.array.is_some() && !is_slurm_gang,
         is_slurm: slurm.is_some(),
         numbered: if numbers_elements { spec.array.clone() } else { None },
         script_dir,

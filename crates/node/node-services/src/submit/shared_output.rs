@@ -2,17 +2,24 @@
 
 use model::TaskSpec;
 use model::job::output::is_shared;
+use model::job::slurm::OPEN_MODE;
 
 pub(super) fn warning(task: &TaskSpec) -> Option<String> {
     let files = &task.process.output;
-    if files.append || task.process.slurm.is_some() || task.indices().count() < 2 {
+    if files.append || task.indices().count() < 2 {
         return None;
     }
+    let is_slurm = task.process.slurm.is_some();
+    if is_slurm && (task.gang.is_some() || task.env.iter().any(|(name, _)| name == OPEN_MODE)) {
+        return None;
+    }
+
+    let flag = if is_slurm { "--open-mode=append" } else { "--append" };
     let names = [&files.stdout, &files.stderr];
     let mut names = names.into_iter().filter(|name| !name.is_empty() && *name != "/dev/null");
     let shared = names.find(|name| is_shared(name))?;
     Some(format!(
-        "the elements share `{}`, so it is not emptied first; put `%a` into the name, or use `--append`",
+        "the elements share `{}`, so it is not emptied first; put `%a` into the name, or use `{flag}`",
         shared.escape_debug()
     ))
 }

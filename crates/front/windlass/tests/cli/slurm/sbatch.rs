@@ -277,3 +277,11 @@ fn the_signal_comes_before_a_time_limit_that_a_quota_has_set() {
     let script = "trap 'echo warned; kill $!; exit 0' USR1; sleep 500 & wait";
     assert_eq!(site.batch("--signal=B:USR1@595", script), "warned\n");
 }
+
+#[test]
+fn elements_share_a_file_unless_they_are_told_to_truncate_it() {
+    let site = Site::new();
+    let script = "echo $SLURM_ARRAY_TASK_ID";
+    assert_eq!(site.batch("-a 1-3%1", script), "1\n2\n3\n");
+    assert_eq!(site.batch("-a 1-3%1 --open-mode=truncate", script), "3\n");
+}
