@@ -124,6 +124,10 @@ impl Copier {
             while let Some(signal) = signals.next() {
                 is_stopped |= notice::is_stop(signal);
                 self.note(notices.and_then(|notices| notices.of_signal(signal)));
+                // The supervisor adds this line to its own copy.
+                if signal == notice::LEFTOVERS {
+                    self.files.write(self.streams.len() - 1, notice::LEFTOVERS_ENDED);
+                }
             }
 
             let is_stalled = self.files.is_stalled();

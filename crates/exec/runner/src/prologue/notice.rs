@@ -1,4 +1,5 @@
-//! The line in the output of a job of `sbatch` that says why it was ended, in Slurm's words, since programs look for them.
+//! The line in the output of a job of `sbatch` that says why it was ended, in Slurm's words, since programs look for them,
+//! and the line in any task's file that says that its leftover processes were ended.
 //!
 //! Only the copier has the job's files open. The supervisor tells it the cause by a signal.
 //! The copier in turn shows by its name that it waits for a file.
@@ -24,6 +25,12 @@ const CAUSES: [(i32, &str); 4] = [
 
 /// The real-time signal for an attempt that the supervisor kills for its memory.
 const OUT_OF_MEMORY: i32 = 44;
+/// The real-time signal for [`LEFTOVERS_ENDED`].
+pub(super) const LEFTOVERS: i32 = 45;
+
+/// The last line of an attempt whose exit code says nothing about the work that was cut short.
+pub(crate) const LEFTOVERS_ENDED: &[u8] =
+    b"windlass: processes that the task had left running were ended; `wait` for them if their work matters\n";
 
 /// Tells the copier among these processes that the attempt is being stopped.
 pub(crate) fn tell(pids: Vec<Pid>, cause: StopCause, runs_again: bool) {
@@ -39,6 +46,11 @@ pub(crate) fn tell(pids: Vec<Pid>, cause: StopCause, runs_again: bool) {
 /// Tells the copier among these processes that the attempt is being killed for its memory, which no cgroup counts.
 pub(crate) fn tell_out_of_memory(pids: Vec<Pid>) {
     signal_copier(pids, OUT_OF_MEMORY);
+}
+
+/// Tells the copier among these processes that the others have outlived the main process, and are being ended.
+pub(crate) fn tell_leftovers(pids: Vec<Pid>) {
+    signal_copier(pids, LEFTOVERS);
 }
 
 fn signal_copier(pids: Vec<Pid>, signal: i32) {

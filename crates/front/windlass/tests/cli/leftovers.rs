@@ -1,5 +1,6 @@
 //! Processes that a task leaves running when its main process exits.
 
+use crate::jobs::{done, line, read};
 use crate::node::Home;
 
 /// Whether `status` mentions that leftover processes were killed.
@@ -26,4 +27,15 @@ fn output_filters_finish_and_killed_leftovers_are_reported() {
         said.contains("windlass: processes that the task had left running were ended"),
         "{said}"
     );
+}
+
+#[test]
+fn killed_leftovers_are_reported_in_the_file_of_stderr_and_once_in_logs() {
+    let node = Home::new().up();
+    let script = "echo row; sleep 1000 &";
+    done(node.windlass(&["run", "--output", "out", "--error", "err", "--", "sh", "-c", script]));
+    assert_eq!(read(&node, "out"), "row\n");
+    for said in [read(&node, "err"), testkit::text(&line(&node, "logs --raw 1").0.stderr)] {
+        assert_eq!(said.matches("had left running were ended").count(), 1, "{said}");
+    }
 }

@@ -11,6 +11,7 @@ use segments::{Completion, Stream};
 use super::EventLoop;
 use super::directories::PROBE_POLL_US;
 use crate::containment::{Kind as ContainmentKind, reap_ended_children};
+use crate::prologue::notice::{self, LEFTOVERS_ENDED};
 use crate::spawn::Pid;
 use crate::supervisor::checkpoint::CheckpointRequest;
 use crate::supervisor::contained::Contained;
@@ -449,7 +450,9 @@ fn perform(running: &mut RunningAttempt, action: Action) {
         Action::Terminate => {
             let order = running.task.prologue.as_ref();
             if let Some((order, cause)) = order.zip(running.stopped) {
-                crate::prologue::notice::tell(running.tree.processes(), cause, order.runs_again);
+                notice::tell(running.tree.processes(), cause, order.runs_again);
+            } else if order.is_some() && running.termination.killed_leftovers() {
+                notice::tell_leftovers(running.tree.processes());
             }
             running.tree.terminate();
             running.tree.thaw()
