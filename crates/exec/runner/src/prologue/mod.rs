@@ -81,13 +81,17 @@ fn prepare(words: Vec<OsString>, mut starting: Starting) -> io::Result<Command> 
 
     let attempt: u32 = number(task_variables::ATTEMPT);
     let must_truncate = order.is_slurm && variable(OPEN_MODE) == "t";
-    let mut open = |pattern: &str| {
+    // The rows of an earlier attempt are written again, and its errors are not. A batch job that is
+    // requeued often goes on from a state of its own.
+    let keeps_error = order.append || (attempt > 1 && !must_truncate);
+    let keeps_output = if order.is_slurm { keeps_error } else { order.append };
+    let mut open = |pattern: &str, append: bool| {
         if pattern.is_empty() {
             return Ok(None);
         }
         let name = values.expand(pattern).map_err(io::Error::other)?;
         let is_shared = order.has_siblings && !must_truncate && is_shared(pattern);
-        let opened = NamedFile::open(name.clone(), order.append || attempt > 1, is_shared);
+        let opened = NamedFile::open(name.clone(), append, is_shared);
         opened.map(Some).map_err(|error| {
             // Another node may do better. It would not with a relative path, whose working directory exists.
             let lacks_directory = |errno: i32| errno == libc::ENOENT && pattern.starts_with('/');
@@ -99,8 +103,8 @@ fn prepare(words: Vec<OsString>, mut starting: Starting) -> io::Result<Command> 
             io::Error::other(format!("cannot write output to `{name}`: {error}"))
         })
     };
-    let output = open(&order.output)?;
-    let error = open(&order.error)?;
+    let output = open(&order.output, keeps_output)?;
+    let error = open(&order.error, keeps_error)?;
     drop(starting);
 
     let notices = order

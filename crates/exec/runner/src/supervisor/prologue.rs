@@ -45,13 +45,14 @@ pub(super) fn order(
         spec.items.is_some() || spec.array.as_ref().is_some_and(|array| array.first != array.last);
     // Only the first member of a batch job on several nodes has its files.
     let is_slurm_gang = slurm.is_some() && spec.gang.is_some();
+    let continues = spec.checkpoint.as_ref().is_some_and(|checkpoint| checkpoint.from.is_some());
 
     Some(Prologue {
         has_siblings: is_several && !is_slurm_gang,
         masked: masked.collect(),
         output: files.stdout,
         error: files.stderr,
-        append: files.append,
+        append: files.append || continues,
         merge_output: options.merge_output,
         is_array: spec.array.is_some() && !is_slurm_gang,
         is_slurm: slurm.is_some(),

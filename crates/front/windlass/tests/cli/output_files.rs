@@ -60,18 +60,14 @@ fn each_element_has_its_file_and_logs_has_the_same() {
 }
 
 #[test]
-fn the_command_is_still_the_main_process_and_keeps_its_input_and_its_earlier_output() {
+fn the_command_is_still_the_main_process_and_keeps_its_input() {
     let node = Home::new().up();
     write(&node, "input", "in\n");
     // `wait` in Perl returns only when no child is left.
     let script =
         "cat; perl -e '1 until wait < 0'; test $WINDLASS_ATTEMPT = 2 && kill -USR1 $$; exit 1";
     let ran = run(&node, "--output out --stdin=input --retries 1 --retry-backoff 1ms", script);
-    assert_eq!(
-        (ran.0.status.code(), read(&node, "out").as_str()),
-        (Some(138), "in\nin\n"),
-        "{ran}"
-    );
+    assert_eq!((ran.0.status.code(), read(&node, "out").as_str()), (Some(138), "in\n"), "{ran}");
 }
 
 #[test]
@@ -239,4 +235,26 @@ fn a_repeated_attempt_is_cut_from_a_file_or_reported() {
     let piped = run(&node, flags, flaky);
     assert_eq!(piped.to_string().matches("attempts that were repeated").count(), 1, "{piped}");
     assert_eq!(done(piped), "row 1\nrow 2\n");
+}
+
+#[test]
+fn a_named_file_loses_the_rows_of_a_repeated_attempt_and_keeps_its_errors() {
+    let node = Home::new().up();
+    let flags = "-d --retries 1 --retry-backoff 1ms --output %j.csv --error %j.err";
+    let flaky = "echo row $WINDLASS_ATTEMPT; echo oh >&2; test $WINDLASS_ATTEMPT = 2";
+    done(run(&node, flags, flaky));
+    done(run(&node, &format!("{flags} --append"), flaky));
+    done(line(&node, "wait 1 2"));
+    assert_eq!([read(&node, "1.csv"), read(&node, "1.err")], ["row 2\n", "oh\noh\n"]);
+    assert_eq!(read(&node, "2.csv"), "row 1\nrow 2\n");
+}
+
+#[test]
+fn a_named_file_keeps_the_rows_before_a_checkpoint() {
+    let node = Home::new().up();
+    let file = node.home().path().join("rows").display().to_string();
+    let script = "echo row $WINDLASS_ATTEMPT; test -e $WINDLASS_CHECKPOINT/saved && exit
+        trap 'touch $WINDLASS_CHECKPOINT/saved; exit 85' USR1; while :; do sleep 0.05; done";
+    done(run(&node, &format!("--checkpoint USR1 --checkpoint-every 1s --output {file}"), script));
+    assert_eq!(read(&node, "rows"), "row 1\nrow 2\n");
 }
