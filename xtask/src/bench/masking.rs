@@ -22,7 +22,9 @@ pub(super) fn rows(harness: &Harness) -> Result<Vec<Row>> {
     fs::write(&file, VALUE).with_context(|| format!("writing {file}"))?;
     node.ask(&["secret", "set", "masked", "--file", &file])?;
     node.ask(&["secret", "set", "plain", "--no-mask", "--file", &file])?;
-    let shown = node.ask(&["run", "--secret", "A=masked", "--", "printenv", "A"])?;
+    let probe = node.ask(&["run", "-d", "--secret", "A=masked", "--", "printenv", "A"])?;
+    node.ask(&["wait", probe.trim()])?;
+    let shown = node.ask(&["logs", "--raw", probe.trim()])?;
     ensure!(shown.trim() == "***", "nothing is masked");
     let script = format!("yes '{LINE}' | head -c {bytes}; echo \"$A\"");
     // A client that follows the output would take longer than the task.

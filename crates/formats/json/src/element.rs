@@ -86,6 +86,9 @@ pub struct Outcome {
     /// Whether the end of its output may be missing, because processes that the task had left
     /// running were ended or still held its pipes.
     pub output_truncated: bool,
+    /// Whether a secret was replaced by `***` in its standard output. Left out if none was.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub stdout_masked: bool,
     /// What the kernel has counted for it. Left out if that is nothing.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub usage: Option<Usage>,
@@ -145,6 +148,7 @@ impl From<&job::Outcome> for Outcome {
             output_bytes: outcome.output_bytes,
             output_dropped_bytes: outcome.output_dropped_bytes,
             output_truncated: outcome.output_truncated,
+            stdout_masked: outcome.stdout_masked,
             usage: outcome.usage.map(Usage::from),
             remote_id: outcome.remote.as_ref().map(|job| job.id.clone()),
             interruption: outcome.remote.as_ref().and_then(|job| text(&job.interruption)),

@@ -27,7 +27,7 @@ pub type AttemptKey = (u32, u32, u32);
 pub enum Stdout {
     /// A regular file of its own. It is data, which nobody may look at before it is used.
     File,
-    /// A pipe or a socket of its own, which may be data.
+    /// A pipe or a socket of its own. It is data too, but nothing can be taken back from it.
     Pipe,
     /// A terminal, another device, or where standard error goes too.
     Log,

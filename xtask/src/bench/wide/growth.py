@@ -130,7 +130,7 @@ def masked_output() -> None:
     grow(
         "`run` of a task that prints a secret {} times",
         100_000,
-        lambda size: f"windlass run --secret TOKEN=masked -- sh -c 'yes $TOKEN | head -n {size}'",
+        lambda size: f"windlass run --secret TOKEN=masked -- sh -c 'yes $TOKEN | head -n {size}' 2>&1",
     )
 
 

@@ -117,35 +117,27 @@ pub(crate) async fn run(
         report(&name, &failure);
         return Ok(INCOMPLETE);
     }
-    if let Err(failure) = check_masks(client, run, &printed.attempts, &say).await {
+    if let Err(failure) = check_masks(client, run, &printed.attempts).await {
         report(&name, &failure);
-        return Ok(INCOMPLETE);
+        if end.exit_code == 0 {
+            return Ok(INCOMPLETE);
+        }
     }
     Ok(end.exit_code.try_into().unwrap_or(1))
 }
 
-/// Fails if a secret was masked in stdout and that is a file. A pipe only gets a note.
+/// Fails if a secret was masked in stdout and that is data.
 async fn check_masks(
     client: &mut Client,
     run: u64,
     printed: &PrintedAttempts,
-    say: &impl Fn(String),
 ) -> Result<(), Failure> {
-    let stdout = Stdout::current();
-    if stdout == Stdout::Log || !printed.is_doubtful() {
+    if Stdout::current() == Stdout::Log || !printed.is_doubtful() {
         return Ok(());
     }
-
-    let message =
-        format!("an exported credential was replaced by `***` in the stdout of job {run}");
-    let differences = printed.differences(client, run).await;
-    if stdout == Stdout::Pipe {
-        if differences.is_ok_and(|found| found.is_masked) {
-            say(message);
-        }
-        return Ok(());
-    }
-    if differences?.is_masked {
+    if printed.differences(client, run).await?.is_masked {
+        let message =
+            format!("an exported credential was replaced by `***` in the stdout of job {run}");
         return Err(Failure::new(message)
             .hint("`srun --output FILE` writes it unchanged; for a log, add `2>&1`"));
     }

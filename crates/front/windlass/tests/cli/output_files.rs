@@ -2,7 +2,7 @@
 
 use std::os::unix::fs::MetadataExt;
 
-use crate::jobs::{done, line, read, refused, write};
+use crate::jobs::{done, line, masked, read, refused, write};
 use crate::node::{Home, NOBODY, Node};
 
 fn run(node: &Node, flags: &str, script: &str) -> crate::node::CommandOutput {
@@ -202,7 +202,7 @@ fn redirected(node: &Node, flags: &str, script: &str) -> (Option<i32>, String) {
 }
 
 #[test]
-fn masked_stdout_fails_in_a_file_and_gets_a_note_in_a_pipe() {
+fn masked_stdout_fails_in_a_file_and_in_a_pipe() {
     let node = Home::new().up();
     write(&node, "key", "very-secret");
     let flags = "--secret-file KEY=key";
@@ -213,9 +213,10 @@ fn masked_stdout_fails_in_a_file_and_gets_a_note_in_a_pipe() {
     let (code, said) = redirected(&node, flags, "echo '***'; echo $KEY >&2");
     assert_eq!(code, Some(0), "{said}");
 
-    let piped = run(&node, flags, "echo $KEY");
-    assert!(piped.to_string().contains("a secret was replaced"), "{piped}");
-    assert_eq!(done(piped), "***\n");
+    assert_eq!(masked(run(&node, flags, "echo $KEY")), "***\n");
+    let status = node.windlass(&["status", "3", "--json"]).json();
+    assert_eq!(status["elements"][0]["attempts"][0]["outcome"]["stdout_masked"], true);
+    assert_eq!(run(&node, flags, "echo $KEY; exit 3").0.status.code(), Some(3));
 }
 
 #[test]
@@ -230,11 +231,10 @@ fn a_repeated_attempt_is_cut_from_a_file_or_reported() {
 
         let (code, said) = redirected(&node, &format!("{flags} --array 1-2"), script);
         assert!(code == Some(125) && said.contains("--keep-order"), "{said}");
-    }
 
-    let piped = run(&node, flags, flaky);
-    assert_eq!(piped.to_string().matches("attempts that were repeated").count(), 1, "{piped}");
-    assert_eq!(done(piped), "row 1\nrow 2\n");
+        refused(run(&node, flags, script), "attempts that were repeated");
+        assert_eq!(done(run(&node, &format!("{flags} --keep-order"), script)), expected);
+    }
 }
 
 #[test]

@@ -46,6 +46,14 @@ pub(crate) fn done(shown: CommandOutput) -> String {
     shown.stdout()
 }
 
+/// The output of a run that has succeeded, and has printed a secret to its pipe.
+#[track_caller]
+pub(crate) fn masked(shown: CommandOutput) -> String {
+    let is_said = shown.to_string().contains("a secret was replaced");
+    assert!(shown.0.status.code() == Some(125) && is_said, "{shown}");
+    shown.stdout()
+}
+
 #[track_caller]
 pub(crate) fn refused(shown: CommandOutput, why: &str) {
     assert!(!shown.0.status.success() && shown.to_string().contains(why), "{shown}");

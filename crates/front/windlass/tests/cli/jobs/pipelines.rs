@@ -1,6 +1,6 @@
 //! What somebody meets who writes a first pipeline.
 
-use super::{done, line, refused, write};
+use super::{done, line, masked, refused, write};
 use crate::node::{Home, until};
 
 #[test]
@@ -16,7 +16,7 @@ tasks: [{script: echo $STAGE $DB_PASSWORD $SIZE}]";
     assert!(done(line(&node, "status last")).contains("Greets."));
 
     done(line(&node, "apply jobs/a.yaml"));
-    assert_eq!(done(line(&node, "run a")), "in test *** 2\n");
+    assert_eq!(masked(line(&node, "run a")), "in test *** 2\n");
     for command in ["job show a", "status last --json"] {
         assert!(!done(line(&node, command)).contains("sesame"), "{command}");
     }

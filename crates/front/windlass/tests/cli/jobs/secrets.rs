@@ -1,6 +1,6 @@
 //! Named secrets.
 
-use super::{apply, done, line, read, refused, write};
+use super::{apply, done, line, masked, read, refused, write};
 use crate::node::{Home, until};
 
 #[test]
@@ -69,7 +69,7 @@ fn a_masked_secret_is_stored_neither_in_output_nor_in_results() {
 
     let print = ["run", "--secret", "PW=db", "--get-optional", "none", "--", "printenv", "PW"];
     done(set("second-value", &[]));
-    assert_eq!(done(node.windlass(&print)), "***\n", "it stays masked");
+    assert_eq!(masked(node.windlass(&print)), "***\n", "it stays masked");
     assert_eq!(node.windlass(&["secret", "ls", "--json"]).json()["secrets"][0]["masked"], true);
     let mut search = std::process::Command::new("grep");
     search.args(["-rlE", "(first|second)-value"]).arg(node.home().path().join("data"));
@@ -81,7 +81,7 @@ fn a_masked_secret_is_stored_neither_in_output_nor_in_results() {
     done(set("fourth-value", &[]));
     assert_eq!(done(node.windlass(&print)), "fourth-value\n", "it keeps its setting");
     done(set("fifth-value", &["--mask"]));
-    assert_eq!(done(node.windlass(&print)), "***\n");
+    assert_eq!(masked(node.windlass(&print)), "***\n");
 }
 
 #[test]
@@ -105,7 +105,7 @@ fn secrets_of_a_task_and_its_token_are_masked_in_its_log_and_its_file() {
     write(&node, "short", "1");
     write(&node, "print", "echo $LONG $SHORT $WINDLASS_TOKEN; printf open");
     let flags = "--secret-file LONG=long --secret-file SHORT=short --children --output out";
-    done(line(&node, &format!("run {flags} -- sh print")));
+    masked(line(&node, &format!("run {flags} -- sh print")));
     assert_eq!(done(line(&node, "logs 1")).trim_end(), "*** 1 ***\nopen");
     assert_eq!(read(&node, "out"), "*** 1 ***\nopen");
 }

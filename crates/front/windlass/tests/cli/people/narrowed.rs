@@ -23,7 +23,7 @@ fn with_restart() -> Node {
 fn a_token_for_a_job_starts_it_with_its_secrets_and_does_nothing_else() {
     let node = with_restart();
     let support = |line| with(&node, "support", line, "");
-    assert_eq!(done(support("run restart --param service=db")), "db ***\n");
+    assert_eq!(crate::jobs::masked(support("run restart --param service=db")), "db ***\n");
     let others = admin(&node, "run -d restart", "");
     assert_eq!(done(support("logs last")), "db ***\n");
     assert_eq!(support("ps --all --json").json()["runs"].as_array().unwrap().len(), 1);

@@ -35,7 +35,7 @@ fn goes_on(home: Home, mut expected: Value, more: &[&str]) {
         let logs = done(node.windlass(&["logs", run]));
         assert!(logs.contains(printed), "{logs}");
     }
-    assert_eq!(done(node.windlass(&["run", "load"])), "sample ***\n");
+    assert_eq!(crate::jobs::masked(node.windlass(&["run", "load"])), "sample ***\n");
     // They begin once the leader has raised the record level.
     crate::node::until(|| ask(&["share", "ls"])["guesses"] == true);
 }

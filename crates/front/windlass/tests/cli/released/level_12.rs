@@ -179,7 +179,7 @@ fn waiting_work_goes_on(node: &Node) {
         assert_prints(node, run, printed);
     }
     assert_prints(node, "behind", "behind sealed-value");
-    assert_eq!(done(line(node, "run load")), "sample ***\n");
+    assert_eq!(crate::jobs::masked(line(node, "run load")), "sample ***\n");
 }
 
 /// The problem itself was reported by the old version, and must not be reported again.

@@ -181,11 +181,11 @@ fn the_cpu_time_of_a_step_from_outside_counts_for_its_job() {
 }
 
 #[test]
-fn masked_stdout_fails_if_it_is_a_file_of_its_own() {
+fn masked_stdout_fails_if_it_is_a_file_or_a_pipe_of_its_own() {
     let site = Site::new();
     let script = "export DB_PASSWORD=postgres
         srun echo to postgres > dump 2> said || echo $?; grep -c -e --output said
         srun echo to postgres > log 2>&1; cat log
-        srun echo to postgres 2> said | cat; grep -c replaced said";
-    assert_eq!(site.out(script), "125\n1\nto ***\nto ***\n1\n");
+        srun echo to postgres 2> said | cat; echo ${PIPESTATUS[0]}; grep -c replaced said";
+    assert_eq!(site.out(script), "125\n1\nto ***\nto ***\n125\n1\n");
 }

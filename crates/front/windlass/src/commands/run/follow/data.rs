@@ -1,7 +1,6 @@
-//! Keeps a run from succeeding if its stdout is a file, and not what a local command would have written there.
+//! Keeps a run from succeeding if its stdout is data, and not what a local command would have written.
 //!
-//! What a repeated attempt has printed is taken back where that is possible. A pipe only gets a note, since it is as
-//! often a log.
+//! What a repeated attempt has printed is taken back where that is possible.
 
 use std::collections::BTreeSet;
 
@@ -82,17 +81,15 @@ impl DataCheck {
         true
     }
 
-    /// Takes back what it can of an ended run, before `output` is finished. Fails if a file is left with wrong data.
+    /// Takes back what it can of an ended run, before `output` is finished. Fails if wrong data was delivered.
     pub(super) async fn finish(
         &mut self,
         client: &mut Client,
         run: u64,
         output: &mut Output,
     ) -> Result<(), Failure> {
-        let must_know = self.stdout == Stdout::File || self.keeps_order;
-        if !must_know && !self.printed.is_doubtful() {
-            return Ok(());
-        }
+        let must_know =
+            self.stdout == Stdout::File || self.keeps_order || self.printed.is_doubtful();
         let mut differences = match self.printed.differences(client, run).await {
             Ok(differences) => differences,
             Err(failure) if must_know => return Err(failure),
@@ -104,14 +101,10 @@ impl DataCheck {
         }
         self.cut_latest(&mut differences);
 
-        for failure in self.failures(run, &differences) {
-            match self.stdout {
-                Stdout::File => return Err(failure),
-                Stdout::Pipe => out::note(failure.text()),
-                Stdout::Log => {}
-            }
+        if self.stdout == Stdout::Log {
+            return Ok(());
         }
-        Ok(())
+        require_none(run, &differences)
     }
 
     /// Removes the latest attempt from the file and from the differences, if it was repeated.
@@ -128,18 +121,17 @@ impl DataCheck {
             "attempt {number} was repeated, so its stdout is removed from the file; `windlass logs` has it"
         ));
     }
+}
 
-    fn failures(&self, run: u64, differences: &Differences) -> Vec<Failure> {
-        let mut failures = Vec::new();
-        if differences.is_masked {
-            let message = format!("a secret was replaced by `***` in the stdout of run {run}");
-            failures.push(Failure::new(message).hint(MASKED_HINT));
-        }
-        if !differences.repeated.is_empty() {
-            let message = format!("the stdout of run {run} includes attempts that were repeated");
-            let hint = "`--keep-order` leaves those out; for a log, add `2>&1`";
-            failures.push(Failure::new(message).hint(hint));
-        }
-        failures
+fn require_none(run: u64, differences: &Differences) -> Result<(), Failure> {
+    if differences.is_masked {
+        let message = format!("a secret was replaced by `***` in the stdout of run {run}");
+        return Err(Failure::new(message).hint(MASKED_HINT));
     }
+    if !differences.repeated.is_empty() {
+        let message = format!("the stdout of run {run} includes attempts that were repeated");
+        let hint = "`--keep-order` leaves those out; for a log, add `2>&1`";
+        return Err(Failure::new(message).hint(hint));
+    }
+    Ok(())
 }

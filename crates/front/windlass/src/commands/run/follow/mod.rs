@@ -137,7 +137,9 @@ impl Follow {
                     // The files of the run are fetched all the same.
                     if let Err(failure) = checked {
                         out::failure(&failure);
-                        code = exit::WINDLASS_ERROR;
+                        if code == 0 {
+                            code = exit::WINDLASS_ERROR;
+                        }
                     }
                     if !self.json {
                         skipped_nodes::report(&mut self.client, &end).await;
