@@ -75,8 +75,13 @@ pub(crate) async fn call<T>(
 /// Warns only at a terminal. A program may read both streams as one, and expect only the job's number.
 pub(crate) fn warn(command: &str, warning: &str) {
     if io::stderr().is_terminal() {
-        eprintln!("{command}: warning: {}", warning.replace(char::is_control, "?"));
+        warn_always(command, warning);
     }
+}
+
+/// Warns that something which the caller has asked for will not happen.
+pub(crate) fn warn_always(command: &str, warning: &str) {
+    eprintln!("{command}: warning: {}", warning.replace(char::is_control, "?"));
 }
 
 /// Says that a command has changed the jobs of other owners.

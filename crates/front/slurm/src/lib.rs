@@ -2,7 +2,8 @@
 //!
 //! They exist so that Snakemake, Nextflow, Dask and old scripts run unchanged, and follow Slurm 22.05.
 //! They must never know more of a node than its public API, accept a flag without saying what it
-//! does, or write to stderr when `sbatch` or `squeue` succeeds: their callers read that as output.
+//! does, or write to stderr when `sbatch` or `squeue` has done all that it was asked for: their
+//! callers read that as output.
 
 mod accounts;
 mod command;

@@ -8,7 +8,7 @@ use model::{After, Awaited, Rule, RunId, RunSelector, Selector};
 use proto::api::{GetAlertSettingsRequest, ListSlurmJobsRequest, SlurmJob};
 
 use super::flags::JobFlags;
-use crate::command::{Context, call, warn};
+use crate::command::{Context, call, warn_always};
 use crate::rows;
 
 /// Kinds of mail that are accepted, and never sent.
@@ -162,7 +162,7 @@ pub(super) async fn alerts(
     let Some(server) = call(client, "look for a mail server", get).await?.into_inner().mail_server
     else {
         let warning = "--mail-type: no mail will be sent, since the cluster has no mail server; an operator sets one with `windlass alert mail-server`";
-        warn(command, warning);
+        warn_always(command, warning);
         return Ok(Vec::new());
     };
 

@@ -15,7 +15,7 @@ use model::job::slurm::{INDICES_MAX, SCRIPT_BYTES_MAX};
 use model::{Indices, OnLost};
 
 use crate::command::{
-    CLUSTER, GetContext, parse, parse_with_matches, print, require_this_cluster, warn,
+    CLUSTER, GetContext, parse, parse_with_matches, print, require_this_cluster, warn, warn_always,
 };
 use crate::job::{self, JobFlags, Work};
 
@@ -87,7 +87,7 @@ pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u
         None => read(given.script.first().map(Path::new))?,
     };
     if let Some(warning) = script::ignored_directive(&script) {
-        warn("sbatch", &warning);
+        warn_always("sbatch", &warning);
     }
     let given_flags = &words[..words.len() - given.script.len()];
     if mixes_kinds_of_memory(given_flags) || mixes_kinds_of_memory(&directives) {

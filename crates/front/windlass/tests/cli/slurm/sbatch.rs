@@ -11,8 +11,9 @@ fn flags_beat_variables_which_beat_the_script_and_the_script_is_copied() {
     let script = "#!/bin/bash -e\n#SBATCH -J \"two words\" -c 2 # why\n#SBATCH -o %x-%4j-%a.out\n\
         echo $1 $SLURM_JOB_NAME $SLURM_CPUS_PER_TASK $(tail -n 1 $0); echo oh >&2; false; echo too far\n#SBATCH -c 3";
     write(&site, "d.sh", script);
-    let ids = site.out("sbatch -H d.sh --arg; export SBATCH_JOB_NAME=env; sbatch --parsable d.sh; sbatch --pars -J cli < d.sh; rm d.sh");
-    assert_eq!(ids, "Submitted batch job 1\n2\n3\n");
+    let shown = site.sh("sbatch -H d.sh --arg; export SBATCH_JOB_NAME=env; sbatch --parsable d.sh; sbatch --pars -J cli < d.sh; rm d.sh");
+    assert_eq!(testkit::text(&shown.0.stderr).matches("line 5 is ignored").count(), 3, "{shown}");
+    assert_eq!(done(shown), "Submitted batch job 1\n2\n3\n");
     site.out("scontrol release 1");
     assert_eq!(line(&site, "wait 1 2 3").0.status.code(), Some(1));
     assert_eq!(
@@ -148,7 +149,7 @@ fn partitions_are_labels_of_nodes_and_any_is_accepted_while_there_are_none() {
 fn mail_is_sent_only_where_there_is_a_server() {
     let site = Site::new();
     let submit = "sbatch -W -Q --mail-type=BEGIN,END --mail-user=ann@example.org --wrap true";
-    let shown = site.out(&format!("script -qec '{submit}' /dev/null"));
+    let shown = site.out(&format!("{submit} 2>&1"));
     assert!(shown.contains("the cluster has no mail server"), "{shown}");
     let smtp = Smtp::start(&site);
     set_secret(&site, "smtp", "s3cret");
