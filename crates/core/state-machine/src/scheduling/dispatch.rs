@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model::definition::{AlertKind, AlertTarget, ParamSpec, ParamType};
+use model::definition::{Alert, AlertKind, AlertTarget, ParamSpec, ParamType};
 use model::job::alerts::{AlertAuthor, CHAIN_MAX};
 use model::{
     Actor, Cause, JobDefinition, JobId, JobSpec, Moment, PeriodKind, RunId, SecretRef, Source,
@@ -11,6 +11,7 @@ use model::{
 use proto::record::Webhook;
 
 use super::with_authors_rights;
+use crate::access;
 use crate::context::Context;
 use crate::event::{Event, JobChange};
 use crate::jobs::JobVersion;
@@ -45,6 +46,40 @@ pub(super) fn alert_of_end(run: RunId, last: &Run) -> Option<(AlertKind, String)
 pub(super) fn run_ended(state: &mut State, context: &mut Context, run: RunId, last: &Run) {
     let Some((kind, summary)) = alert_of_end(run, last) else { return };
     raise(state, context, run, &last.spec, kind, &summary);
+}
+
+/// Sends a run's `failed` messages if somebody other than its owner has canceled it. It starts no job, which might
+/// undo the cancel.
+pub(super) fn tell_of_cancel(state: &mut State, context: &mut Context, run: RunId, last: &Run) {
+    let Some(Cause { actor: Actor::Other(actor), reason }) = last.canceled.as_deref() else {
+        return;
+    };
+    let is_message = |alert: &Alert| alert.is_message_for(AlertKind::Failed);
+    let is_told = context.level >= level::JOB_HEALTH
+        && last.spec.alerts.iter().any(is_message)
+        && alert_of_end(run, last).is_none()
+        && is_stranger(state, &last.spec, actor);
+    if !is_told {
+        return;
+    }
+
+    let mut job = JobSpec::clone(&last.spec);
+    job.alerts.retain(is_message);
+    let colon = if reason.is_empty() { "" } else { ": " };
+    let reason = reason.replace(char::is_control, " ");
+    let summary = format!("run {run} was canceled by {actor}{colon}{reason:.200}");
+    raise(state, context, run, &job, AlertKind::Failed, &summary);
+}
+
+/// Whether a user or a token has neither submitted the job nor acts as its owner.
+fn is_stranger(state: &State, job: &JobSpec, actor: &str) -> bool {
+    if actor.is_empty() || actor == job.actor || actor == access::user_id(&job.owner) {
+        return false;
+    }
+    if let Some(name) = actor.strip_prefix("token:") {
+        return !state.tokens.iter().any(|token| token.name == name && token.owner == job.owner);
+    }
+    !state.access.people().any(|person| person.owner == job.owner && access::actor(person) == actor)
 }
 
 pub(super) fn approval_waits(

@@ -50,6 +50,7 @@ fn settle(state: &mut State, context: &mut Context) {
         if !is_tick && !last.spec.alerts.is_empty() {
             dispatch::run_ended(state, context, run, &last);
         }
+        dispatch::tell_of_cancel(state, context, run, &last);
         if !is_tick && let Some(outline) = outline_of_failed_child(run, &last, context.level) {
             dispatch::raise(state, context, run, &last.spec, AlertKind::Failed, &outline);
             default_receivers::child_failed(state, context, run, &last.spec, outline);

@@ -3,7 +3,7 @@
 use model::definition::AlertKind::{self, Failed, Succeeded};
 use model::definition::{Alert, AlertTarget};
 use model::job::alerts::Format;
-use model::{JobDefinition, RunId, level};
+use model::{Actor, Cause, JobDefinition, RunId, level};
 use proptest::prelude::*;
 use proto::record::{self, EndWebhook, command::Kind};
 use state_machine::Answer;
@@ -45,6 +45,20 @@ fn a_run_tells_of_its_failure_or_success_but_not_of_a_cancel() {
     world.end(succeeded, SUCCESS);
     world.accept(cancel(canceled));
     assert_eq!(waiting(&world), ["1 failed receiver:ops ", "2 succeeded mail:a@example.org "]);
+}
+
+#[test]
+fn a_cancel_by_somebody_else_sends_the_messages_of_a_failure_and_starts_no_job() {
+    let mut world = World::with_job(&job("next"));
+    let definition = with_alerts(job(""), &[(Failed, "ops"), (Failed, "job:next")]);
+    for actor in ["user:ann", "schedule", "run:9", "user:root"] {
+        let run = submit(&mut world, &definition);
+        let because = Some(Cause::new(Actor::parse(actor), "too big").into());
+        world.accept(Kind::Cancel(record::Cancel { run, because, ..Default::default() }));
+    }
+    let said = Vec::from_iter(world.state.webhooks().after(0).map(|one| one.summary.clone()));
+    assert_eq!(said, ["run 4 was canceled by user:root: too big"]);
+    assert!(world.live_runs().is_empty());
 }
 
 #[test]
