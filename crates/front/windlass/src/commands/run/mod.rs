@@ -291,6 +291,9 @@ async fn command(args: &Args, target: &Target, verbose: bool) -> Result<u8, Fail
     if let Some(hint) = program::use_own_path(&mut job.tasks[0], &client.addr) {
         out::note(hint);
     }
+    if let Some(warning) = program::ignored_directives(&job.tasks[0].command) {
+        out::note(warning);
+    }
     job.tasks.iter().filter_map(crate::left_behind::in_command).for_each(out::note);
     umask::pass_on(&mut client, &mut job).await;
     let definition = scheduled(&job)?;

@@ -16,6 +16,8 @@ use task_variables::PATH;
 
 /// How much of a script's first line is read.
 const FIRST_LINE_BYTES: usize = 256;
+/// How much of a script is searched for `#SBATCH`.
+const HEADER_BYTES: u64 = 16 << 10;
 const SHELLS: [&str; 5] = ["sh", "bash", "dash", "ksh", "zsh"];
 /// Words that may precede a command in a shell script.
 const PREFIX_WORDS: [&str; 16] = [
@@ -63,6 +65,27 @@ pub(super) fn use_own_path(task: &mut TaskSpec, node: &str) -> Option<String> {
         }
         Difference::NotFound(hint) => Some(hint),
     }
+}
+
+/// A warning if the command is a script for `sbatch`, by itself or as the argument of a shell.
+pub(super) fn ignored_directives(command: &[String]) -> Option<String> {
+    let script = match command {
+        [shell, script, ..] if SHELLS.contains(&shell.as_str()) => script,
+        [script, ..] if script.contains('/') => script,
+        _ => return None,
+    };
+    // Reading a pipe would block, or take its data.
+    if !Path::new(script).is_file() {
+        return None;
+    }
+
+    let mut header = Vec::new();
+    File::open(script).ok()?.take(HEADER_BYTES).read_to_end(&mut header).ok()?;
+    let has_directive =
+        header.split(|byte| *byte == b'\n').any(|line| line.starts_with(b"#SBATCH"));
+    has_directive.then(|| {
+        format!("the `#SBATCH` lines of `{script}` are ignored; submit it with `sbatch`, which `windlass slurm link` provides")
+    })
 }
 
 fn difference(command: &[String], here: &OsStr, there: &OsStr) -> Option<Difference> {
@@ -153,6 +176,18 @@ fn is_same(mine: &Path, other: &Path) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_script_for_sbatch_gets_a_warning() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("job.sh").display().to_string();
+        let path = path.as_str();
+        let warns = |command: &[&str]| ignored_directives(&words(command)).is_some();
+        fs::write(path, "#!/bin/sh\n#SBATCH -a 1-3\n").unwrap();
+        assert!(warns(&[path]) && warns(&["bash", path]) && !warns(&["cat", path]));
+        fs::write(path, "#!/bin/sh\n##SBATCH -a 1-3\n").unwrap();
+        assert!(!warns(&[path]));
+    }
 
     fn words(words: &[&str]) -> Vec<String> {
         words.iter().map(|word| (*word).to_owned()).collect()
