@@ -11,6 +11,7 @@ pub(crate) mod trial;
 mod variables;
 
 use std::ffi::OsString;
+use std::io::{self, IsTerminal};
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
@@ -76,6 +77,7 @@ pub(crate) async fn new(
     if let Some(name) = unknown.first() {
         warn(work.origin, &format!("--exclude: there is no node `{name}`"));
     }
+    warn_of_other_group(work.origin);
 
     let name = flags.job_name.clone().unwrap_or_else(|| work.name.clone());
     let tmp_size = flags.tmp.map(amounts::shown_memory);
@@ -114,6 +116,19 @@ pub(crate) async fn new(
     job.graph.after = links::after(client, context, dependency, &name).await?;
     job.graph.starts_held = flags.hold;
     Ok(job)
+}
+
+/// A job has the primary group of its user, also after `sg` or `newgrp`.
+fn warn_of_other_group(command: &str) {
+    // Nobody else gets the warning, and a directory of users may be slow.
+    if !io::stderr().is_terminal() {
+        return;
+    }
+    let gid = rustix::process::getegid().as_raw();
+    if users::Key::own().look_up().is_ok_and(|user| user.gid != gid) {
+        let warning = "the job gets your primary group, not the current one; use `sg GROUP -c COMMAND` inside of it";
+        warn(command, warning);
+    }
 }
 
 fn task(

@@ -286,3 +286,15 @@ fn elements_share_a_file_unless_they_are_told_to_truncate_it() {
     assert_eq!(site.batch("-a 1-3%1", script), "1\n2\n3\n");
     assert_eq!(site.batch("-a 1-3%1 --open-mode=truncate", script), "3\n");
 }
+
+#[test]
+fn another_group_than_the_primary_one_gets_a_warning() {
+    if !rustix::process::geteuid().is_root() {
+        return testkit::skip("needs root");
+    }
+    let site = Site::new();
+    let submit = "script -qec 'sbatch -H --wrap true' /dev/null";
+    assert!(!site.out(submit).contains("primary group"));
+    let shown = site.out(&format!("setpriv --regid 4002 --keep-groups {submit}"));
+    assert!(shown.contains("primary group"), "{shown}");
+}
