@@ -26,6 +26,11 @@ impl JobDefinition {
             Vec::from_iter(self.params.iter().map(|one| super::params::variable(&one.name)));
         let mut faults = self.job.faults_if_new_with(&variables, &texts);
         faults.extend(self.job.fault_if_unattached());
+        if self.has_triggers() && self.needs_period() {
+            let field = if self.webhook.is_some() { "webhook" } else { "watch" };
+            let problem = "its runs have no period, and the job works on one; move it to a job of its own, or use a date parameter in place of `period` and `$WINDLASS_PERIOD_…`";
+            faults.push(Fault::new(field, problem));
+        }
         faults
     }
 

@@ -73,6 +73,15 @@ impl ScheduleSpec {
     }
 }
 
+impl JobId {
+    /// How to run this job for a tick.
+    pub fn hint_at_ticks(&self) -> String {
+        format!(
+            "`windlass schedule run {self}` starts a tick now, and `windlass schedule backfill {self} --period DAY` those of a day"
+        )
+    }
+}
+
 impl JobDefinition {
     /// A definition without parameters and schedules.
     pub fn new(job: JobSpec) -> JobDefinition {
@@ -272,6 +281,17 @@ impl JobDefinition {
         let mut stated = self.schedules.iter().filter_map(|schedule| schedule.period);
         stated.any(|kind| kind != PeriodKind::SincePrevious)
             || (!self.schedules.is_empty() && self.job.tasks.iter().any(names_period))
+    }
+
+    /// Refuses to run it without registering it, if it needs a period.
+    pub fn require_no_period(&self) -> Result<(), crate::Hinted> {
+        if !self.needs_period() {
+            return Ok(());
+        }
+        Err(crate::Hinted::new(
+            "the job works on a period, and the run of a file has none",
+            "register it with `windlass apply`, and use `schedule run`, `schedule backfill` or `rerun --latest`",
+        ))
     }
 
     /// The schedule with this name.

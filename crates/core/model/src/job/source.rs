@@ -18,3 +18,10 @@ pub struct Source {
     /// The nodes that the run was aimed at; empty if it runs where its job says.
     pub nodes: Vec<String>,
 }
+
+impl crate::JobSpec {
+    /// The period of its run; empty without one.
+    pub fn period(&self) -> Period {
+        self.source.as_ref().map(|source| source.period).unwrap_or_default()
+    }
+}

@@ -38,6 +38,7 @@ pub(crate) fn apply(
                 definition: wanted.definition[..].into(),
                 has_uploads: definition.job.has_uploads(),
                 names_nodes: definition.names_nodes(),
+                needs_period: definition.needs_period(),
                 has_own_secrets: definition.has_own_secrets(),
                 upstream: definition.upstream(),
                 digest: wanted.digest[..].try_into().expect("its length was checked"),

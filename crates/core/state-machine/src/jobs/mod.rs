@@ -82,6 +82,8 @@ pub struct JobVersion {
     pub(crate) has_uploads: bool,
     /// Whether one of its tasks names the nodes that may run it.
     pub names_nodes: bool,
+    /// Whether its runs must have a period.
+    pub(crate) needs_period: bool,
     /// Whether it contains secrets of its own, besides referring to named ones.
     pub has_own_secrets: bool,
     /// The jobs that its schedules wait for.
@@ -112,6 +114,25 @@ impl JobVersion {
             is_operator: self.is_operator,
             chain: Vec::new(),
         }
+    }
+
+    /// Refuses a run that would lack the period that this version works on. Every start has to ask this.
+    pub fn require_period(&self, job: &model::JobSpec) -> Result<(), model::Hinted> {
+        let has_period = |source: &model::Source| source.tick_ms > 0 || source.period.end_ms > 0;
+        // The look of a watch has no name.
+        if !self.needs_period
+            || job.name.is_empty()
+            || job.source.as_deref().is_some_and(has_period)
+        {
+            return Ok(());
+        }
+        let id = JobId::new(&job.namespace, &job.name);
+        Err(model::Hinted::new(
+            format!(
+                "`{id}` works on a period, and only a tick and the runs that it starts have one"
+            ),
+            id.hint_at_ticks(),
+        ))
     }
 
     /// Decodes the definition.

@@ -1,7 +1,9 @@
 //! Raises the alerts of a schedule, and remembers those that have not reached their receivers.
 
+use std::sync::Arc;
+
 use model::definition::{AlertKind, AlertTarget};
-use model::{Moment, RunId, Source, TickResult, Trigger, level};
+use model::{Moment, Period, RunId, Source, TickResult, Trigger, level};
 use proto::record::{Undelivered, Webhook};
 
 use super::Scheduler;
@@ -119,6 +121,10 @@ impl Scheduler<'_> {
         let instance =
             starts_job.then(|| self.instantiate(PendingTick::new(tick, Trigger::Schedule)));
         let params = instance.and_then(Result::ok).map(|job| job.params()).unwrap_or_default();
+        let period = match run {
+            Some(run) if starts_job => self.period_of(run),
+            _ => Period::default(),
+        };
 
         for target in targets {
             let job = &self.definition.job;
@@ -127,6 +133,7 @@ impl Scheduler<'_> {
                 job,
                 author: &author,
                 tick: Some(tick),
+                period,
                 params: &params,
             };
             let is_webhook = !matches!(target, AlertTarget::Job(_));
@@ -145,6 +152,16 @@ impl Scheduler<'_> {
                 }
             }
         }
+    }
+
+    /// The period of a run that is live, or has just ended.
+    fn period_of(&self, run: RunId) -> Period {
+        let if_ended = |event: &Event| match event {
+            Event::RunEnded { run: ended, last, .. } if *ended == run => Some(Arc::clone(last)),
+            _ => None,
+        };
+        let ended = || self.context.events.iter().rev().find_map(if_ended);
+        self.state.run(run).or_else(ended).map(|found| found.spec.period()).unwrap_or_default()
     }
 
     /// Remembers that an alert has not reached its receiver, until a later one does.

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use model::definition::{Alert, AlertKind, AlertTarget, ParamSpec, ParamType};
 use model::job::alerts::{AlertAuthor, CHAIN_MAX};
 use model::{
-    Actor, Cause, JobDefinition, JobId, JobSpec, Moment, PeriodKind, RunId, SecretRef, Source,
-    TaskPosition, TaskSpec, TaskState, instant, level,
+    Actor, Cause, JobDefinition, JobId, JobSpec, Moment, Period, PeriodKind, RunId, SecretRef,
+    Source, TaskPosition, TaskSpec, TaskState, instant, level,
 };
 use proto::record::Webhook;
 
@@ -28,6 +28,8 @@ pub(super) struct Outgoing<'a> {
     pub(super) author: &'a AlertAuthor,
     /// The tick that it is about, if any.
     pub(super) tick: Option<Moment>,
+    /// The period of the run that it is about; empty without one.
+    pub(super) period: Period,
     /// The parameters of that tick, or of its run.
     pub(super) params: &'a [(String, String)],
 }
@@ -118,8 +120,14 @@ pub(super) fn raise(
         };
         let source = job.source.as_deref().filter(|source| source.tick_ms > 0);
         let tick = source.map(|source| Moment { at_ms: source.tick_ms, offset_s: source.offset_s });
-        let outgoing =
-            Outgoing { message: &message, job, author: &alert.author, tick, params: &job.params() };
+        let outgoing = Outgoing {
+            message: &message,
+            job,
+            author: &alert.author,
+            tick,
+            period: job.period(),
+            params: &job.params(),
+        };
         // `send` has already recorded any failure.
         let _ = outgoing.send(state, context, &alert.target);
     }
@@ -143,7 +151,14 @@ pub(crate) fn job_failed(
         ..Webhook::default()
     };
     let author = &version.alert_author(&job.owner);
-    let outgoing = Outgoing { message: &message, job, author, tick: None, params: &[] };
+    let outgoing = Outgoing {
+        message: &message,
+        job,
+        author,
+        tick: None,
+        period: Period::default(),
+        params: &[],
+    };
 
     let failed = definition.alerts().filter(|(_, alert)| alert.on == AlertKind::Failed);
     let targets: BTreeMap<_, _> =
@@ -239,7 +254,11 @@ impl Outgoing<'_> {
         }
 
         add_variables(&mut job, self.message);
-        job.source = Some(Box::new(Source { version: version.number, ..Source::default() }));
+        job.source = Some(Box::new(Source {
+            version: version.number,
+            period: self.period,
+            ..Source::default()
+        }));
         state.pass_on_aim(self.job, &mut job);
         let source = *job.source.take().expect("it was just set");
         let mut job = with_authors_rights(state, version, job, source)?;

@@ -307,12 +307,16 @@ pub(crate) fn with_authors_rights(
     }
     each_node::fill(state, &mut job)?;
     job.set_alert_author(&version.alert_author(&job.owner));
-    Ok(JobSpec {
+    let job = JobSpec {
         actor: Actor::Schedule.to_string(),
         origin: "schedule".to_owned(),
         source: Some(Box::new(source)),
         ..job
-    })
+    };
+    if state.level >= level::PERIODS {
+        version.require_period(&job).map_err(|refusal| refusal.to_string())?;
+    }
+    Ok(job)
 }
 
 fn describe_missed(record: &TickRecord) -> String {

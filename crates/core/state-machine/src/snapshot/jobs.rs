@@ -176,6 +176,7 @@ pub(super) fn add_version(state: &mut State, item: SnapshotVersion) -> ItemResul
         definition: item.definition.into(),
         has_uploads: definition.job.has_uploads(),
         names_nodes: definition.names_nodes(),
+        needs_period: definition.needs_period(),
         has_own_secrets: definition.has_own_secrets(),
         upstream: definition.upstream(),
         digest: item.digest.try_into().map_err(|_| "the digest of a job has the wrong length")?,

@@ -49,6 +49,7 @@ pub(super) async fn read(
 /// The job of a file, with the defaults of its parameters and without its schedules. Also returns its text.
 pub(super) async fn job(caller: &Caller, request: Request) -> Result<(JobSpec, Arc<str>), Problem> {
     let (definition, text) = read(caller, request, false).await?;
+    definition.require_no_period().map_err(Refused::Invalid)?;
     let moment = timetable::moment(&definition, now_ms());
     let job = in_place(|| definition.into_instance(&[], moment));
     let job = job.map_err(|faults| in_file(&text, &faults))?;

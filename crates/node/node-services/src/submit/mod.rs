@@ -14,7 +14,7 @@ use state_machine::{Answer, Refusal};
 use std::sync::Arc;
 
 use model::job::Fault;
-use model::{JobSpec, Refused, RunId};
+use model::{JobId, JobSpec, Refused, RunId};
 use prost::Message;
 use proto::record;
 use proto::record::command::Kind;
@@ -222,6 +222,7 @@ impl Submissions<'_> {
             return Err(Refused::InvalidJob(faults));
         }
 
+        self.require_period(&spec, key)?;
         let warnings = self.warnings(limited).await?;
         let files = FileService(self.files.clone());
         files.keep_uploads(tasks, "").await?;
@@ -280,6 +281,18 @@ impl Submissions<'_> {
             }
             other => Err(unexpected(other)),
         }
+    }
+
+    /// Refuses a new run of a registered job that would lack its period.
+    fn require_period(&self, spec: &JobSpec, key: &str) -> Result<(), Refused> {
+        let Some(source) = &spec.source else { return Ok(()) };
+        let view = self.state.applied_view();
+        if view.state.run_by_idempotency_key(&spec.owner, key).is_some() {
+            return Ok(());
+        }
+        let job = view.state.jobs().get(&JobId::new(&spec.namespace, &spec.name));
+        let Some(version) = job.and_then(|job| job.version(source.version)) else { return Ok(()) };
+        version.require_period(spec).map_err(Refused::Invalid)
     }
 
     /// Adds what depends on the cluster as it is now; returns whether there is any.

@@ -228,7 +228,7 @@ fn task_for_node(state: &State, run: &Run, position: TaskPosition, ordinal: u32)
         for_registry.map(|secret| state.secrets().sealed(Container::REGISTRY_VARIABLE, secret)),
     );
 
-    if let Some(source) = run.spec.source.as_ref().filter(|source| source.tick_ms > 0) {
+    if let Some(source) = &run.spec.source {
         task.env.extend(tick_variables(source));
     }
     task
@@ -256,7 +256,7 @@ fn name_pinned_image(job: &model::JobSpec, task: TaskPosition, container: &mut j
     }
 }
 
-/// The tick of a run and its period. A run from before ticks had periods gets only the former.
+/// The tick of a run and its period. A run that a tick has led to gets only the latter.
 fn tick_variables(source: &model::Source) -> impl Iterator<Item = job::Variable> {
     let instants = [
         (task_variables::TICK, source.tick_ms),

@@ -12,7 +12,7 @@ mod triggers;
 
 use model::job::Aim;
 use model::job::alerts::{Alert, AlertAuthor};
-use model::{Hinted, JobDefinition, JobGraph, JobId, JobSpec, Role, Sight, Source};
+use model::{JobDefinition, JobGraph, JobId, JobSpec, Role, Sight, Source};
 use node_services::query::Outline;
 use node_services::query::jobs::{self, FoundJob};
 use node_services::{Author, Refused, sources};
@@ -205,12 +205,6 @@ impl Service {
             self.instance(caller, &found, &given, system::now_ms()).await?
         };
 
-        if found.definition.needs_period()
-            && view.state.run_by_idempotency_key(&owner, key).is_none()
-        {
-            return Err(without_period(&id));
-        }
-
         let added = request.alerts.iter().cloned().map(Alert::try_from).collect::<Result<_, _>>();
         let mut added =
             JobSpec { owner: owner.clone(), alerts: added.map_err(invalid)?, ..JobSpec::default() };
@@ -292,16 +286,6 @@ impl Service {
         caller.require_owner(&found.job.owner, &format!("{verb} another user's job"))?;
         Ok(found)
     }
-}
-
-/// The refusal of a run that is for no tick, although its job works on a period.
-fn without_period(id: &JobId) -> Refused {
-    Refused::Invalid(Hinted::new(
-        format!("`{id}` works on a period, and only the run of a tick has one"),
-        format!(
-            "`windlass schedule run {id}` starts a tick now, and `windlass schedule backfill {id} --period DAY` those of a day"
-        ),
-    ))
 }
 
 /// The job after which a page begins.

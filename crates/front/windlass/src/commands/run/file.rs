@@ -21,6 +21,7 @@ pub(crate) fn job(
 ) -> Result<(JobSpec, PathBuf), Failure> {
     let mut file = JobFile::read_to_submit(path, secrets)?;
     let definition = file.take_definition();
+    definition.require_no_period().map_err(|refusal| Failure::usage(refusal.to_string()))?;
     let has_schedules = !definition.schedules.is_empty();
     let mut if_new = definition.faults_if_new();
     let tolerated = old.map(JobSpec::faults_if_new).unwrap_or_default();

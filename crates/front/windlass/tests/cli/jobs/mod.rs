@@ -17,6 +17,7 @@ mod schedules;
 mod secrets;
 pub(crate) mod smtp;
 mod sources;
+mod starts;
 mod triggers;
 
 use serde_json::Value;

@@ -8,7 +8,7 @@ use crate::node::{Home, Node, until};
 use crate::rest::client::Call;
 
 /// A job whose schedule has ticks only in March 2026, and whose script runs in the home of the node.
-fn job(name: &str, cron: &str, more: &str, day: &str, script: &str) -> String {
+pub(super) fn job(name: &str, cron: &str, more: &str, day: &str, script: &str) -> String {
     let params =
         if day.is_empty() { String::new() } else { format!("day: {{type: date, default: {day}}}") };
     format!(
@@ -20,7 +20,7 @@ tasks: [{{script: '{script}'}}]"
 }
 
 /// `load` and `report` have run for the 2nd and the 3rd of March.
-fn loaded() -> Node {
+pub(super) fn loaded() -> Node {
     let node = Home::new().up();
     write(&node, "source", "old");
     apply(&node, &job("load", "0 1 * * *", "", "yesterday", "cp source table-$PARAM_DAY"));

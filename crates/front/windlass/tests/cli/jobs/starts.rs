@@ -1,0 +1,24 @@
+//! Which day and period a run gets that no tick has started, and when it is refused.
+
+use super::periods::job;
+use super::{apply, done, line, read, refused, set_secret, write};
+use crate::node::{Home, until};
+
+#[test]
+fn a_run_has_the_period_of_the_run_that_starts_it_or_is_refused() {
+    let node = Home::new().up();
+    let script = "echo $WINDLASS_PERIOD_START >> periods";
+    let report = job("report", "0 5 * * *", "period: yesterday", "", script);
+    apply(&node, &report);
+    refused(line(&node, "run --file job.yaml"), "the run of a file has none");
+
+    set_secret(&node, "hook", "open sesame");
+    write(&node, "hooked.yaml", &format!("webhook: {{secret: hook}}\n{report}"));
+    refused(line(&node, "apply hooked.yaml"), "its runs have no period");
+
+    let load = job("load", "0 1 * * *", "", "yesterday", "true");
+    apply(&node, &format!("on: {{succeeded: {{job: report}}, runs: all}}\n{load}"));
+    done(line(&node, "run load"));
+    done(line(&node, "schedule backfill load --period 2026-03-09"));
+    until(|| (read(&node, "periods") == "2026-03-09T00:00:00Z\n").then_some(()));
+}
