@@ -4,7 +4,7 @@
 //!
 //! | who | what | against the job's own |
 //! | --- | --- | --- |
-//! | the leader | [`TICK`] and its period; those of a [`gang`] | those of a gang lose |
+//! | the leader | [`TICK`] and its period; [`INHERITANCE`]; those of a [`gang`] | those of a gang lose |
 //! | the worker part | [`of_run`], [`gpus`]; [`to_call_node`] | the last ones lose |
 //! | the supervisor, or a driver | [`defaults`]; [`NODE_ID`], [`OF_ATTEMPT`] and its files | defaults lose |
 //! | the process of a job of `sbatch` | those of [`slurm`] | win |
@@ -48,6 +48,8 @@ pub const TICK: &str = "WINDLASS_TICK";
 pub const PERIOD_START: &str = "WINDLASS_PERIOD_START";
 /// The first instant after that time.
 pub const PERIOD_END: &str = "WINDLASS_PERIOD_END";
+/// What its children inherit, for `run --file`.
+pub const INHERITANCE: &str = "WINDLASS_INHERITANCE";
 /// The file for its result.
 pub const RESULT: &str = "WINDLASS_RESULT";
 /// The file for its list of items.

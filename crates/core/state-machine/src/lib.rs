@@ -29,6 +29,7 @@ pub mod fit;
 mod graph;
 mod held_run;
 mod idle_gpus;
+mod inheritance;
 mod invariants;
 pub mod jobs;
 mod kept_room;

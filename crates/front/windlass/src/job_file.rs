@@ -47,10 +47,17 @@ pub(crate) fn read_text(path: &Path, bytes_max: usize) -> Result<(String, String
 }
 
 impl JobFile {
-    /// Reads a file whose job is submitted next.
-    pub(crate) fn read_to_submit(path: &Path, secrets: Vec<Secret>) -> Result<JobFile, Failure> {
+    /// Reads a file whose job is submitted next. The variables replace its own.
+    pub(crate) fn read_to_submit(
+        path: &Path,
+        secrets: Vec<Secret>,
+        variables: Vec<(String, String)>,
+    ) -> Result<JobFile, Failure> {
         let namespace_if_unset = user::namespace_of_task();
-        JobFile::read(path, jobfile::Options { secrets, namespace_if_unset, ..Default::default() })
+        JobFile::read(
+            path,
+            jobfile::Options { secrets, namespace_if_unset, variables, ..Default::default() },
+        )
     }
 
     /// Reads a file. Its tasks run in its directory unless they name another.

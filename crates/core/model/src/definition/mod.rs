@@ -4,6 +4,7 @@
 //! result is an ordinary job.
 
 mod faults;
+mod inheritance;
 mod levels;
 pub mod limits;
 mod params;
@@ -13,6 +14,7 @@ mod triggers;
 
 pub use crate::job::alerts::{Alert, AlertKind, AlertTarget};
 pub use crate::job::id::{InvalidId, JobId, ScheduleId};
+pub use inheritance::Inheritance;
 pub use params::{ParamSpec, ParamType, variable as param_variable};
 pub use references::escape;
 pub use schedule::{

@@ -39,6 +39,7 @@ pub(crate) fn apply(
                 has_uploads: definition.job.has_uploads(),
                 names_nodes: definition.names_nodes(),
                 needs_period: definition.needs_period(),
+                overridden_variables: definition.overridden_variables[..].into(),
                 has_own_secrets: definition.has_own_secrets(),
                 upstream: definition.upstream(),
                 digest: wanted.digest[..].try_into().expect("its length was checked"),

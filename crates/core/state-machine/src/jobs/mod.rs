@@ -84,6 +84,8 @@ pub struct JobVersion {
     pub names_nodes: bool,
     /// Whether its runs must have a period.
     pub(crate) needs_period: bool,
+    /// The variables that `apply --env` has set.
+    pub overridden_variables: Box<[String]>,
     /// Whether it contains secrets of its own, besides referring to named ones.
     pub has_own_secrets: bool,
     /// The jobs that its schedules wait for.

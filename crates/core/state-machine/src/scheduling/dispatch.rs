@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use model::definition::{Alert, AlertKind, AlertTarget, ParamSpec, ParamType};
+use model::definition::{Alert, AlertKind, AlertTarget};
 use model::job::alerts::{AlertAuthor, CHAIN_MAX};
 use model::{
-    Actor, Cause, JobDefinition, JobId, JobSpec, Moment, Period, PeriodKind, RunId, SecretRef,
-    Source, TaskPosition, TaskSpec, TaskState, instant, level,
+    Actor, Cause, JobDefinition, JobId, JobSpec, Moment, Period, RunId, SecretRef, Source,
+    TaskPosition, TaskSpec, TaskState, instant, level,
 };
 use proto::record::Webhook;
 
@@ -243,7 +243,7 @@ impl Outgoing<'_> {
         let now = Moment { at_ms: context.now_ms, offset_s: 0 };
         let definition = version.definition();
         let (moment, dates) = if context.level >= level::ALERTS_OF_DAYS {
-            (self.tick.unwrap_or(now), self.dates_for(&definition))
+            (self.tick.unwrap_or(now), definition.dates_from(self.params))
         } else {
             (now, Vec::new())
         };
@@ -267,22 +267,6 @@ impl Outgoing<'_> {
         }
         new_run::create(state, context, job);
         Ok(())
-    }
-
-    /// The dates of its cause for those date parameters of a job that have the same names and no fixed date.
-    fn dates_for(&self, definition: &JobDefinition) -> Vec<(String, String)> {
-        let is_open = |param: &&ParamSpec| {
-            let follows_day =
-                param.default.as_ref().is_none_or(|day| PeriodKind::of_date(day).is_some());
-            param.kind == ParamType::Date && param.choices.is_empty() && follows_day
-        };
-        let date = |param: &ParamSpec| {
-            let (_, value) =
-                self.params.iter().find(|(name, _)| name.eq_ignore_ascii_case(&param.name))?;
-            let is_date = value.len() == 10 && instant::parse_ms(value).is_some();
-            is_date.then(|| (param.name.clone(), value.clone()))
-        };
-        definition.params.iter().filter(is_open).filter_map(date).collect()
     }
 
     /// Checks that the author of the alert could start the job, which somebody with more rights may

@@ -177,6 +177,7 @@ pub(super) fn add_version(state: &mut State, item: SnapshotVersion) -> ItemResul
         has_uploads: definition.job.has_uploads(),
         names_nodes: definition.names_nodes(),
         needs_period: definition.needs_period(),
+        overridden_variables: definition.overridden_variables[..].into(),
         has_own_secrets: definition.has_own_secrets(),
         upstream: definition.upstream(),
         digest: item.digest.try_into().map_err(|_| "the digest of a job has the wrong length")?,

@@ -6,7 +6,7 @@ use clap::{Arg, ArgAction, Command};
 
 /// Variables that are set for tasks or have a special meaning, and so cannot set a flag.
 /// `docs/reference/environment.md` lists those set for tasks.
-pub(super) const RESERVED: [&str; 28] = [
+pub(super) const RESERVED: [&str; 29] = [
     task_variables::JOB,
     task_variables::RUN,
     task_variables::TASK,
@@ -20,6 +20,7 @@ pub(super) const RESERVED: [&str; 28] = [
     task_variables::TICK,
     task_variables::PERIOD_START,
     task_variables::PERIOD_END,
+    task_variables::INHERITANCE,
     task_variables::PORT,
     task_variables::RESULT,
     task_variables::ITEMS,

@@ -231,6 +231,13 @@ fn task_for_node(state: &State, run: &Run, position: TaskPosition, ordinal: u32)
     if let Some(source) = &run.spec.source {
         task.env.extend(tick_variables(source));
     }
+    if spec.graph.children {
+        let inheritance = state.inheritance(&run.spec);
+        if inheritance != model::definition::Inheritance::default() {
+            let name = task_variables::INHERITANCE.to_owned();
+            task.env.push(job::Variable { name, value: inheritance.encode() });
+        }
+    }
     task
 }
 

@@ -12,7 +12,7 @@ mod triggers;
 
 use model::job::Aim;
 use model::job::alerts::{Alert, AlertAuthor};
-use model::{JobDefinition, JobGraph, JobId, JobSpec, Role, Sight, Source};
+use model::{JobDefinition, JobGraph, JobId, JobSpec, Moment, Role, Sight, Source};
 use node_services::query::Outline;
 use node_services::query::jobs::{self, FoundJob};
 use node_services::{Author, Refused, sources};
@@ -199,10 +199,18 @@ impl Service {
 
         let given: Vec<_> =
             request.params.iter().map(|one| (one.name.clone(), one.value.clone())).collect();
+        let parent = caller.parent().and_then(|parent| view.state.run(parent.attempt.element.run));
+        let inherited =
+            parent.as_ref().map(|run| view.state.inheritance(&run.spec)).unwrap_or_default();
+        let period = parent.map(|run| view.state.inherited_period(&run.spec)).unwrap_or_default();
+        let given = inherited.params(&found.definition, &given);
+        let moment = inherited
+            .tick
+            .unwrap_or_else(|| timetable::moment(&found.definition, system::now_ms()));
         let mut job = if rights::starts_as_it_is(caller, &found) {
-            rights::instance_as_it_is(caller, &view, &found, &request, &given)?
+            rights::instance_as_it_is(caller, &view, &found, &request, &given, moment)?
         } else {
-            self.instance(caller, &found, &given, system::now_ms()).await?
+            self.instance(caller, &found, &given, moment).await?
         };
 
         let added = request.alerts.iter().cloned().map(Alert::try_from).collect::<Result<_, _>>();
@@ -213,7 +221,8 @@ impl Service {
 
         job.origin =
             if request.origin.is_empty() { "api".to_owned() } else { request.origin.clone() };
-        job.source = Some(Box::new(Source { version: found.version.number, ..Source::default() }));
+        job.source =
+            Some(Box::new(Source { version: found.version.number, period, ..Source::default() }));
         job.owner = owner;
         job.actor = actor;
         rights::aim(caller, &view, &mut job, &aim)?;
@@ -240,10 +249,9 @@ impl Service {
         caller: &Caller,
         found: &FoundJob,
         params: &[(String, String)],
-        at_ms: u64,
+        moment: Moment,
     ) -> Result<JobSpec, Refused> {
         rights::authorize_start(caller, found)?;
-        let moment = timetable::moment(&found.definition, at_ms);
         let mut job = found.definition.instantiate(params, moment).map_err(Refused::InvalidJob)?;
         if job.used_secrets().next().is_some() {
             rights::authorize_secrets(

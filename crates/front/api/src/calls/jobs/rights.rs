@@ -6,7 +6,7 @@
 use model::definition::AlertTarget;
 use model::job::limits::{FAULTS_MAX, NAMED_NODES_MAX};
 use model::job::{Aim, Fault};
-use model::{Hinted, JobDefinition, JobSpec, Narrowing, Role, SecretRef, Sight};
+use model::{Hinted, JobDefinition, JobSpec, Moment, Narrowing, Role, SecretRef, Sight};
 use node_services::query::jobs::FoundJob;
 use node_services::{JobToApply, Refused, View};
 use proto::api::RegisteredRun;
@@ -139,6 +139,7 @@ pub(super) fn instance_as_it_is(
     found: &FoundJob,
     request: &RegisteredRun,
     params: &[(String, String)],
+    moment: Moment,
 ) -> Result<JobSpec, Refused> {
     let id = &found.id;
     let who = caller.who();
@@ -166,7 +167,6 @@ pub(super) fn instance_as_it_is(
         )));
     }
 
-    let moment = timetable::moment(&found.definition, system::now_ms());
     let mut job = found.definition.instantiate(params, moment).map_err(Refused::InvalidJob)?;
     job.set_alert_author(&found.version.alert_author(&found.job.owner));
     job.narrowing = Narrowing { is_only_jobs: true, ..caller.narrowing.clone() }.into();

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use model::definition::Inheritance;
 use model::job::graph::Topology;
 use model::{JobSpec, RangeSet, Secret};
 
@@ -19,18 +20,21 @@ pub(crate) fn job(
     secrets: Vec<Secret>,
     add_flags: impl FnOnce(&mut JobSpec) -> Result<(), Failure>,
 ) -> Result<(JobSpec, PathBuf), Failure> {
-    let mut file = JobFile::read_to_submit(path, secrets)?;
+    let inherited = std::env::var(task_variables::INHERITANCE).ok();
+    let inherited = inherited.as_deref().and_then(Inheritance::decode).unwrap_or_default();
+    let mut file = JobFile::read_to_submit(path, secrets, inherited.variables.clone())?;
     let definition = file.take_definition();
     definition.require_no_period().map_err(|refusal| Failure::usage(refusal.to_string()))?;
     let has_schedules = !definition.schedules.is_empty();
     let mut if_new = definition.faults_if_new();
     let tolerated = old.map(JobSpec::faults_if_new).unwrap_or_default();
     if_new.retain(|fault| !tolerated.contains(fault));
-    let moment = timetable::moment(&definition, system::now_ms());
+    let moment = inherited.tick.unwrap_or_else(|| timetable::moment(&definition, system::now_ms()));
 
     let mut all = old.map(|old| definition.params_in(old)).unwrap_or_default();
     all.retain(|(name, _)| params.iter().all(|(given, _)| given != name));
     all.extend_from_slice(params);
+    let all = inherited.params(&definition, &all);
 
     let mut job = definition
         .into_instance(&all, moment)

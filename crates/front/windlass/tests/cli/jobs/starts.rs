@@ -22,3 +22,25 @@ fn a_run_has_the_period_of_the_run_that_starts_it_or_is_refused() {
     done(line(&node, "schedule backfill load --period 2026-03-09"));
     until(|| (read(&node, "periods") == "2026-03-09T00:00:00Z\n").then_some(()));
 }
+
+#[test]
+fn children_work_on_the_day_and_in_the_environment_of_their_parent() {
+    let node = Home::new().up();
+    let params = "{day: {type: date, default: today}, other: {type: date, default: today}}";
+    let tasks = "[{script: echo $PARAM_DAY $PARAM_OTHER $DATA >> log}]";
+    let part = format!("name: part\nparams: {params}\nenv: {{DATA: real}}\ntasks: {tasks}");
+    apply(&node, &part);
+    write(&node, "part.yaml", &part);
+
+    let script = "windlass run part; windlass run --file part.yaml";
+    let drive = job("drive", "0 1 * * *", "zone: Asia/Tokyo", "yesterday", script);
+    write(
+        &node,
+        "drive.yaml",
+        &format!("env: {{DATA: real}}\n{}", drive.replace("{script:", "{children: true, script:")),
+    );
+    done(line(&node, "apply drive.yaml --env DATA=test"));
+    done(line(&node, "schedule backfill drive --period 2026-03-09"));
+    let expected = "2026-03-09 2026-03-10 real\n2026-03-09 2026-03-10 test\n";
+    until(|| (read(&node, "log") == expected).then_some(()));
+}
