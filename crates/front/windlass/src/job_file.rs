@@ -121,6 +121,22 @@ impl JobFile {
         &self.definition
     }
 
+    /// Whether the name of a variable is a word of the file, or in its `env_file`.
+    pub(crate) fn mentions(&self, name: &str) -> bool {
+        let is_in_word = |c: char| c.is_ascii_alphanumeric() || c == '_';
+        let is_word = |(at, _): (usize, &str)| {
+            !self.text[..at].ends_with(is_in_word)
+                && !self.text[at + name.len()..].starts_with(is_in_word)
+        };
+        let mut sealed = self.definition.job.tasks.iter().flat_map(|task| &task.secrets);
+        self.text.match_indices(name).any(is_word) || sealed.any(|secret| secret.name == name)
+    }
+
+    /// Tells the node that the file's own values of these variables are meant.
+    pub(crate) fn reset_variables(&mut self, names: &[String]) {
+        self.definition.overridden_variables.extend_from_slice(names);
+    }
+
     /// Takes the definition out; its faults can still be shown.
     pub(crate) fn take_definition(&mut self) -> JobDefinition {
         std::mem::take(&mut self.definition)

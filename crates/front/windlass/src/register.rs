@@ -64,13 +64,28 @@ pub(crate) struct Environment {
     /// Set a variable in all tasks, in place of the file's
     #[arg(long = "env", value_name = "NAME=VALUE", value_parser = variable)]
     variables: Vec<(String, String)>,
+    /// End an earlier `--env NAME`, and take what the files say
+    #[arg(long = "reset-env", value_name = "NAME")]
+    reset_variables: Vec<String>,
 }
 
 impl Environment {
-    /// How the files are read.
-    pub(crate) fn options(&self) -> jobfile::Options {
-        let Environment { namespace, variables } = self.clone();
-        jobfile::Options { namespace, variables, ..Default::default() }
+    /// Reads the files for it. A variable that none of them knows is a typo, or has been renamed.
+    pub(crate) fn read(&self, paths: &[PathBuf]) -> Result<Vec<JobFile>, Failure> {
+        let Environment { namespace, variables, reset_variables } = self.clone();
+        let options = jobfile::Options { namespace, variables, ..Default::default() };
+        let mut files = JobFile::read_all(paths, &options)?;
+        for (name, _) in &self.variables {
+            if !files.iter().any(|file| file.mentions(name)) {
+                let why = format!("--env: none of these files sets or mentions `{name}`");
+                let hint = "correct the name, apply the whole directory, or add it to the `env` of a job that reads it";
+                return Err(Failure::usage(why).hint(hint));
+            }
+        }
+        for file in &mut files {
+            file.reset_variables(&reset_variables);
+        }
+        Ok(files)
     }
 
     /// Each namespace is a source of its own, so that pruning one environment leaves the others alone.

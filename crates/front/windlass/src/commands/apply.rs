@@ -6,7 +6,6 @@ use client::{Client, Target};
 use proto::api::ApplyJobsResponse;
 
 use crate::failure::Failure;
-use crate::job_file::JobFile;
 use crate::register::{self, Registration};
 use crate::show::out;
 
@@ -49,7 +48,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let Args { files, if_version, source, environment, owner, reason, json } = args;
     let source = environment.source(source);
     source.check(&files)?;
-    let files = JobFile::read_all(&files, &environment.options())?;
+    let files = environment.read(&files)?;
     let mut client = Client::connect(&target).await?;
     let mut registration =
         Registration { if_version, reason, source, owner, ..Registration::default() };

@@ -6,7 +6,6 @@ use client::{Client, Target};
 use proto::api::{AppliedJob, ApplyJobsResponse};
 
 use crate::failure::{Failure, exit};
-use crate::job_file::JobFile;
 use crate::register::{self, Registration};
 use crate::show::table::printable;
 use crate::show::{diff, out};
@@ -49,7 +48,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
 
 async fn plan(args: Args, target: Target) -> Result<u8, Failure> {
     args.source.check(&args.files)?;
-    let files = JobFile::read_all(&args.files, &args.environment.options())?;
+    let files = args.environment.read(&args.files)?;
     let mut client = Client::connect(&target).await?;
     let source = args.environment.source(args.source);
     let mut registration =

@@ -180,6 +180,7 @@ impl Jobs<'_> {
         jobs: &[JobToApply],
         zones: &mut Zones,
     ) -> Result<(), Refused> {
+        let escaped = overrides::escaped(view, jobs.iter().map(|job| &job.definition));
         let mut all = Vec::new();
         let mut ids = BTreeSet::new();
         for (at, JobToApply { definition, .. }) in jobs.iter().enumerate() {
@@ -194,7 +195,7 @@ impl Jobs<'_> {
             if faults.is_empty() {
                 faults = self.submissions.cluster_faults(TasksToRun::all(&definition.job)).await?;
                 faults.extend(past_times(view, definition));
-                faults.extend(overrides::dropped(view, definition));
+                faults.extend(escaped[at].clone());
                 faults.extend(faults_if_new(view, definition));
                 faults.extend(pins::dropped(view, definition));
             }

@@ -1,34 +1,68 @@
 //! The variables of `apply --env`. A later `apply` that forgets one would put production's value into staging.
 
+use std::cell::LazyCell;
 use std::collections::BTreeSet;
 
+use model::JobDefinition;
 use model::job::Fault;
-use model::{JobDefinition, TaskSpec};
 use query::View;
 use query::jobs::FoundJob;
 
-/// A fault if a variable that the registered version has from `--env` would get another value without that flag.
-pub(super) fn dropped(view: &View, definition: &JobDefinition) -> Option<Fault> {
-    let before = FoundJob::before(view, definition)?.definition;
-    let mut omitted = BTreeSet::from_iter(&before.overridden_variables);
-    for name in &definition.overridden_variables {
-        omitted.remove(name);
-    }
+/// For each job, a fault if it would escape a variable of its registered version or, if it is new, of the jobs
+/// beside it.
+pub(super) fn escaped<'a>(
+    view: &View,
+    definitions: impl Iterator<Item = &'a JobDefinition>,
+) -> Vec<Option<Fault>> {
+    let registered = LazyCell::new(|| {
+        let versions = view.state.jobs().iter().map(|(_, job)| job.current());
+        let overridden = versions.filter(|version| !version.overridden_variables.is_empty());
+        Vec::from_iter(overridden.map(|version| version.definition()))
+    });
+    let of_job = |definition: &JobDefinition| {
+        if let Some(before) = FoundJob::before(view, definition) {
+            let name = changed(&before.definition, definition).next()?;
+            return Some(fault(&before.definition, name, "would lose that value"));
+        }
 
-    // All tasks had the same value.
-    let mut variables = before.job.tasks.first()?.env.iter();
-    let (name, _) = variables.find(|(name, value)| {
-        omitted.contains(name)
-            && definition.job.tasks.iter().any(|task| value_in(task, name) != value.as_str())
-    })?;
-    let id = definition.id();
-    let problem = format!(
-        "`{id}` was applied with `--env {name}=…`, and would lose that value; give the flag again, with the file's value if you want that, or start anew with `windlass job rm {id}`"
-    );
-    Some(Fault::new("env", &problem))
+        let is_set = |name: &&String| values(definition, name).iter().any(Option::is_some);
+        registered.iter().filter(|other| is_beside(other, definition)).find_map(|other| {
+            let name = changed(other, definition).find(is_set)?;
+            Some(fault(other, name, "this new job would have another value"))
+        })
+    };
+    definitions.map(of_job).collect()
 }
 
-/// A variable that is not set counts as empty, so that `--env NAME=` can end one that the file lacks.
-fn value_in<'a>(task: &'a TaskSpec, name: &str) -> &'a str {
-    task.env.iter().find(|(own, _)| own == name).map_or("", |(_, value)| value.as_str())
+/// Whether a new job joins the environment of a registered one.
+fn is_beside(other: &JobDefinition, new: &JobDefinition) -> bool {
+    // Without a source, jobs of the default namespace have nothing in common.
+    let shares_source = if new.source.is_empty() {
+        new.job.namespace != "default"
+    } else {
+        new.source == other.source
+    };
+    shares_source && other.job.namespace == new.job.namespace && other.job.owner == new.job.owner
+}
+
+/// The variables that `old` has from a flag, and that have other values in `new` without one.
+fn changed<'a>(old: &'a JobDefinition, new: &'a JobDefinition) -> impl Iterator<Item = &'a String> {
+    old.overridden_variables.iter().filter(move |name| {
+        !new.overridden_variables.contains(name) && values(old, name) != values(new, name)
+    })
+}
+
+/// The values of a variable in the tasks of a job; `None` for those that lack it.
+fn values<'a>(definition: &'a JobDefinition, name: &str) -> BTreeSet<Option<&'a str>> {
+    let tasks = definition.job.tasks.iter();
+    let found = tasks.map(|task| task.env.iter().find(|(own, _)| own == name));
+    found.map(|variable| variable.map(|(_, value)| value.as_str())).collect()
+}
+
+fn fault(applied: &JobDefinition, name: &str, consequence: &str) -> Fault {
+    let id = applied.id();
+    let problem = format!(
+        "`{id}` was applied with `--env {name}=…`, and {consequence}; give that flag again, or `--reset-env {name}` for what the files say"
+    );
+    Fault::new("env", &problem)
 }

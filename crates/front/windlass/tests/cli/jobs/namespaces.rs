@@ -100,11 +100,33 @@ fn an_apply_that_forgets_a_variable_is_refused() {
     let staging =
         |flags: &str| line(&node, &format!("apply load.yaml --namespace staging {flags}"));
     done(staging("--env DATA=test"));
-    for flags in ["", "--env DTA=test"] {
-        refused(staging(flags), "`staging/load` was applied with `--env DATA=…`");
-    }
+    refused(staging(""), "`staging/load` was applied with `--env DATA=…`");
+    refused(staging("--env DTA=test"), "none of these files sets or mentions `DTA`");
     assert_eq!(done(line(&node, "run staging/load")), "test\n");
 
     done(staging("--env DATA=real"));
     assert!(done(staging("")).contains("unchanged"));
+}
+
+#[test]
+fn a_variable_of_a_directory_holds_for_new_jobs_until_it_is_reset() {
+    let node = Home::new().up();
+    std::fs::create_dir(node.home().path().join("jobs")).unwrap();
+    let job = |name: &str| {
+        format!("name: {name}\nenv: {{DATA: {name}}}\ntasks: [{{script: echo $DATA}}]")
+    };
+    write(&node, "jobs/x.yaml", &job("x"));
+    write(&node, "jobs/y.yaml", "name: y\ntasks: [{script: 'true'}]");
+    let staging =
+        |words: &str| line(&node, &format!("apply {words} --source repo --namespace staging"));
+    done(staging("jobs --env DATA=test"));
+
+    write(&node, "jobs/z.yaml", &job("z"));
+    refused(staging("jobs/z.yaml"), "this new job would have another value");
+    done(staging("jobs/z.yaml --env DATA=test"));
+
+    refused(staging("jobs"), "`--reset-env DATA`");
+    done(staging("jobs --reset-env DATA"));
+    done(staging("jobs"));
+    assert_eq!(done(line(&node, "run staging/z")), "z\n");
 }
