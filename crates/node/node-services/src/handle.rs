@@ -132,6 +132,7 @@ impl Handle {
             },
             secrets: &self.parts.stores.secrets,
             is_traced: self.parts.traces.is_some(),
+            is_awaited: false,
             span: self.span,
         }
     }

@@ -84,7 +84,8 @@ pub(crate) fn apply(
     if existing_child.is_some() {
         return Ok(Answer::Submitted { run, already_existed: true });
     }
-    admission::add_child(state, run, &spec, &submit.digest);
+    let is_awaited = submit.is_awaited && context.level >= level::JOB_HEALTH;
+    admission::add_child(state, run, &spec, &submit.digest, is_awaited);
     if let Some(rerun) = &submit.rerun {
         scheduling::rerun_created(state, context, run, &spec, rerun);
     }

@@ -277,7 +277,10 @@ fn notify_dependents(state: &mut State, context: &mut Context, id: RunId, last: 
         let parent_run = state.runs.get_if_decoded(run)?;
         let ordinal = parent_run.spec.tasks.get(task as usize)?.indices().ordinal(index)?;
         let key = (task, ordinal, id);
-        Some((run, key, parent_run.graph.as_ref()?.children.all().get(&key)?.clone()))
+        let mut child = parent_run.graph.as_ref()?.children.all().get(&key)?.clone();
+        // A task that has ended first has not waited for it.
+        child.is_awaited &= parent_run.tasks[task as usize].live.contains_key(&ordinal);
+        Some((run, key, child))
     });
     if let Some((parent, key, child)) = child {
         let failed_below = last.failed_below(context.level);

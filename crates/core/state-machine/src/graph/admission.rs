@@ -63,11 +63,18 @@ pub(crate) fn find_child(
 }
 
 /// Adds a new run to the children of its parent, if it has one.
-pub(crate) fn add_child(state: &mut State, id: RunId, spec: &JobSpec, digest: &[u8]) {
+pub(crate) fn add_child(
+    state: &mut State,
+    id: RunId,
+    spec: &JobSpec,
+    digest: &[u8],
+    is_awaited: bool,
+) {
     let Some(parent) = spec.graph.parent else { return };
     let Some((ordinal, _)) = state.current_attempt(parent) else { return };
     let element = parent.attempt.element;
-    state.set_child(element.run, (element.task, ordinal, id), child(spec, parent, digest));
+    let added = Child { is_awaited, ..child(spec, parent, digest) };
+    state.set_child(element.run, (element.task, ordinal, id), added);
 }
 
 fn child(spec: &JobSpec, parent: Parent, digest: &[u8]) -> Child {
@@ -79,6 +86,7 @@ fn child(spec: &JobSpec, parent: Parent, digest: &[u8]) -> Child {
         state: None,
         is_in_checkpoint: false,
         failed_below: None,
+        is_awaited: false,
     }
 }
 

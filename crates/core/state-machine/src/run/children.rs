@@ -25,6 +25,8 @@ pub struct Child {
     pub is_in_checkpoint: bool,
     /// A run below it that has failed although it has succeeded itself.
     pub failed_below: Option<RunId>,
+    /// Its parent waits for it in the foreground, or has done so until its end.
+    pub is_awaited: bool,
 }
 
 impl Child {
@@ -72,7 +74,7 @@ impl Children {
     }
 
     /// The runs that have failed, among the children or below them, each with the task that it hangs below.
-    /// A child does not count if a later attempt has submitted it again.
+    /// A child does not count if its parent has waited for it, or a later attempt has submitted it again.
     pub(super) fn failed(&self) -> Vec<(TaskPosition, RunId)> {
         let mut failed: BTreeMap<_, (u32, RunId)> = BTreeMap::new();
         for (&(task, ordinal, run), child) in &self.all {
@@ -80,7 +82,7 @@ impl Children {
             if failed.get(&job).is_some_and(|(attempt, _)| *attempt < child.attempt) {
                 failed.remove(&job);
             }
-            let has_failed = child.state.is_some_and(TaskState::is_failure);
+            let has_failed = !child.is_awaited && child.state.is_some_and(TaskState::is_failure);
             let culprit = if has_failed { Some(run) } else { child.failed_below };
             if let Some(run) = culprit {
                 failed.entry(job).or_insert((child.attempt, run));
@@ -137,6 +139,7 @@ impl Children {
             state: child.state.map(|state| state.to_string()).unwrap_or_default(),
             is_in_checkpoint: child.is_in_checkpoint,
             failed_below: child.failed_below.map_or(0, |run| run.0),
+            is_awaited: child.is_awaited,
         };
         self.all.iter().map(message).collect()
     }
@@ -156,6 +159,7 @@ impl FromIterator<proto::record::Child> for Children {
                 state,
                 is_in_checkpoint,
                 failed_below,
+                is_awaited,
             } = message;
             let child = Child {
                 attempt,
@@ -164,6 +168,7 @@ impl FromIterator<proto::record::Child> for Children {
                 state: state.parse().ok(),
                 is_in_checkpoint,
                 failed_below: (failed_below > 0).then_some(RunId(failed_below)),
+                is_awaited,
             };
             children.set((task, ordinal, RunId(run)), child);
         }

@@ -60,7 +60,7 @@ impl Run {
 
     /// The first run below this one that has failed although this one has succeeded, in a batch of this level.
     ///
-    /// The verdict leaves it out, because nobody can see whether a task has waited for it and handled that.
+    /// The verdict leaves it out, because a task may have asked for its result later, and handled that.
     pub(crate) fn failed_below(&self, level: u32) -> Option<RunId> {
         if level < level::JOB_HEALTH {
             return None;

@@ -61,6 +61,8 @@ pub struct Caller {
     pub narrowing: Narrowing,
     /// Who it is, if a rule has admitted her. `token` is then her id, and `name` her name as an author.
     pub person: Option<Arc<Person>>,
+    /// Whether this call waits for the end of the run that it submits.
+    pub awaits_run: bool,
     /// Whether a refusal of this call is in the log already. One call may have 100,000 ids.
     pub is_refusal_logged: bool,
 }

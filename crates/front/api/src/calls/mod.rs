@@ -81,7 +81,12 @@ impl Service {
         key: &str,
     ) -> Result<SubmitResponse, Refused> {
         self.admit(caller, &mut job).await?;
-        let submitted = self.handle_for(caller).submissions().submit(job, key).await?;
+        let submitted = self
+            .handle_for(caller)
+            .submissions()
+            .awaited(caller.awaits_run)
+            .submit(job, key)
+            .await?;
         Ok(submit_response(submitted))
     }
 

@@ -23,7 +23,8 @@ impl Grpc {
         request: Request<SubmitRequest>,
     ) -> Result<Response<ResponseStream<RunEvent>>, Status> {
         let (caller, request) = unpack(request)?;
-        let submitted = self.service.submit(&caller, request).await;
+        let awaiting = crate::auth::caller::Caller { awaits_run: true, ..caller.clone() };
+        let submitted = self.service.submit(&awaiting, request).await;
         let submitted = submitted.map_err(refused)?;
         // With the idempotency key of another submission, this may be any run of the caller's owner.
         if caller.narrowing.is_only_jobs {

@@ -96,10 +96,17 @@ pub struct Submissions<'a> {
     pub(crate) admission: Admission<'a>,
     pub(crate) secrets: &'a Secrets,
     pub(crate) is_traced: bool,
+    pub(crate) is_awaited: bool,
     pub(crate) span: Option<SpanRef>,
 }
 
 impl Submissions<'_> {
+    /// Says whether the call that submits a job goes on to wait for its end.
+    #[must_use]
+    pub fn awaited(self, is_awaited: bool) -> Self {
+        Submissions { is_awaited, ..self }
+    }
+
     /// Submits a job and returns once it is committed. Repeating the same key with the same job
     /// returns the same run.
     pub async fn submit(&self, spec: JobSpec, key: &str) -> Result<Submitted, Refused> {
@@ -262,6 +269,7 @@ impl Submissions<'_> {
             rerun,
             level,
             from: self.committer.source(),
+            is_awaited: self.is_awaited && spec.graph.parent.is_some(),
             digest: links::findable_digest(self.state, self.history, &spec).await?,
             ..record::SubmitJob::default()
         };

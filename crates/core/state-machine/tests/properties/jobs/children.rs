@@ -29,12 +29,13 @@ fn submit(definition: &JobDefinition) -> Kind {
     Kind::SubmitJob(record::SubmitJob { job, ..Default::default() })
 }
 
-fn start_child(state: &mut State, parent: u64) {
+fn start_child(state: &mut State, parent: u64, is_awaited: bool) {
     let run = state.run(RunId(parent)).unwrap();
     let attempt = run.attempt(RunId(parent), 0, 0, 1);
     let mut child = with_children(job(""));
     child.job.graph.parent = Some(Parent { attempt, fence: run.tasks[0].live[&0].fence });
-    start(state, submit(&child));
+    let job = proto::encode_job(&child.job);
+    start(state, Kind::SubmitJob(record::SubmitJob { job, is_awaited, ..Default::default() }));
 }
 
 fn end(state: &mut State, run: u64, how: u8) {
@@ -60,7 +61,7 @@ fn after_descendants(definition: &JobDefinition, is_tick: bool, ends: &[u8]) -> 
     let mut state = world.state;
     start(&mut state, first);
     for parent in 1..=ends.len() {
-        start_child(&mut state, parent as u64);
+        start_child(&mut state, parent as u64, false);
     }
     for (at, how) in ends.iter().enumerate().rev() {
         end(&mut state, at as u64 + 2, *how);
@@ -103,4 +104,23 @@ proptest! {
         let told = after_descendants(&with_children(nightly(|_| {})), is_tick, &ends);
         prop_assert_eq!(told, Vec::from_iter(expected));
     }
+}
+
+#[test]
+fn a_failure_that_the_parent_has_waited_for_is_not_told() {
+    let messages = |ends: [(u64, u8); 2]| {
+        let mut world = World::with_job(&with_children(nightly(|_| {})));
+        world.accept(set_default("ops", true));
+        let tick = world.proposal(1_000, vec![due(1, Trigger::Schedule)]);
+        let mut state = world.state;
+        start(&mut state, tick);
+        start_child(&mut state, 1, true);
+        for (run, how) in ends {
+            state = restored(&state, 100);
+            end(&mut state, run, how);
+        }
+        state.webhooks().after(0).count()
+    };
+    assert_eq!(messages([(2, FAILURE), (1, SUCCESS)]), 0);
+    assert_eq!(messages([(1, SUCCESS), (2, FAILURE)]), 1);
 }

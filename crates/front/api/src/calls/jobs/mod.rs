@@ -240,7 +240,8 @@ impl Service {
         }
         .into();
 
-        self.handle_for(caller).submissions().submit_registered(job, key, &payload).await
+        let handle = self.handle_for(caller);
+        handle.submissions().awaited(caller.awaits_run).submit_registered(job, key, &payload).await
     }
 
     /// A registered job with these parameters, if the caller may start it. Its alerts are its author's.
