@@ -125,10 +125,10 @@ impl Ticks<'_> {
             return Ok(selection);
         }
 
+        let queued = self.queued_times();
         let Selection { mut ticks, mut left_out, marked, .. } = selection;
         for at_ms in successors.into_iter().filter(|at_ms| !self.is_marked(*at_ms)) {
-            let list =
-                if self.in_progress.contains_key(&at_ms) { &mut left_out } else { &mut ticks };
+            let list = if queued.contains(&at_ms) { &mut left_out } else { &mut ticks };
             list.push(moment(&self.timetable, at_ms));
         }
         require_few(ticks.len())?;
@@ -249,6 +249,20 @@ impl Ticks<'_> {
             .partition(|tick| self.is_in_progress(*tick, params));
         require_few(ticks.len())?;
         Ok(Selection { ticks, left_out, ..Selection::default() })
+    }
+
+    /// The same for ticks whose input is renewed. One that runs has read the old input, so it is queued behind itself.
+    pub(super) fn repeats(&self, times: impl Iterator<Item = u64>) -> Result<Selection, Refused> {
+        let queued = self.queued_times();
+        let (left_out, ticks): (Vec<Moment>, Vec<Moment>) = times
+            .map(|at_ms| moment(&self.timetable, at_ms))
+            .partition(|tick| queued.contains(&tick.at_ms) && self.is_in_progress(*tick, &[]));
+        require_few(ticks.len())?;
+        Ok(Selection { ticks, left_out, ..Selection::default() })
+    }
+
+    fn queued_times(&self) -> BTreeSet<u64> {
+        self.schedule.queued().map(|pending| pending.tick.at_ms).collect()
     }
 
     pub(super) fn with_successes(&self, mut selection: Selection) -> Selection {

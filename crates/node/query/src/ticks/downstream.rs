@@ -79,7 +79,7 @@ impl Ticks<'_> {
             }
 
             if node != start {
-                let selection = ticks.with_successes(ticks.selection(own.into_iter(), &[])?);
+                let selection = ticks.with_successes(ticks.repeats(own.into_iter())?);
                 let selection = Selection { marked, ..selection };
                 let messages = ticks.messages(&selection.ticks);
                 parts.push(Downstream {

@@ -345,3 +345,18 @@ fn a_rename_to_a_name_that_is_taken_says_that_both_jobs_stay() {
     assert!(applied.to_string().contains("`load` is not renamed"), "{applied}");
     done(line(&node, "job show load"));
 }
+
+#[test]
+fn a_tick_downstream_that_runs_is_repeated_after_its_end() {
+    let node = loaded();
+    let script = "cp table-$PARAM_DAY copy; until test -e go; do sleep 0.1; done";
+    apply(&node, &job("slow", "0 3 * * *", "wait_for: [load]", "yesterday", script));
+    done(line(&node, "schedule backfill slow --period 2026-03-02"));
+    until(|| (read(&node, "copy") == "old").then_some(()));
+
+    write(&node, "source", "new");
+    done(line(&node, "schedule backfill load --period 2026-03-02 --downstream"));
+    write(&node, "go", "");
+    until_states(&node, "slow", "succeeded");
+    assert_eq!(read(&node, "copy"), "new");
+}
