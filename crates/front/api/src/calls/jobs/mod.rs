@@ -12,10 +12,10 @@ mod triggers;
 
 use model::job::Aim;
 use model::job::alerts::{Alert, AlertAuthor};
-use model::{JobDefinition, JobGraph, JobId, JobSpec, Moment, Role, Sight, Source};
+use model::{Hinted, JobDefinition, JobGraph, JobId, JobSpec, Moment, Role, Sight, Source};
 use node_services::query::Outline;
 use node_services::query::jobs::{self, FoundJob};
-use node_services::{Author, Refused, sources};
+use node_services::{Author, Refused, View, sources};
 use prost::Message;
 use proto::api::*;
 use system::blocking::in_place;
@@ -213,6 +213,10 @@ impl Service {
             self.instance(caller, &found, &given, moment).await?
         };
 
+        if view.state.run_by_idempotency_key(&owner, key).is_none() {
+            require_no_awaited_day(&view, &found)?;
+        }
+
         let added = request.alerts.iter().cloned().map(Alert::try_from).collect::<Result<_, _>>();
         let mut added =
             JobSpec { owner: owner.clone(), alerts: added.map_err(invalid)?, ..JobSpec::default() };
@@ -295,6 +299,19 @@ impl Service {
         caller.require_owner(&found.job.owner, &format!("{verb} another user's job"))?;
         Ok(found)
     }
+}
+
+/// Refuses a run that would rewrite a day behind the back of the jobs that have built on it.
+fn require_no_awaited_day(view: &View, found: &FoundJob) -> Result<(), Refused> {
+    let FoundJob { id, definition, .. } = found;
+    let has_days = definition.schedules.iter().any(|one| !definition.days_of(one).is_empty());
+    if !has_days || view.state.jobs().waiting_for(id).next().is_none() {
+        return Ok(());
+    }
+    Err(Refused::Invalid(Hinted::new(
+        format!("jobs wait for the days of `{id}`, and would not learn that this run changes one"),
+        id.hint_at_ticks(),
+    )))
 }
 
 /// The job after which a page begins.

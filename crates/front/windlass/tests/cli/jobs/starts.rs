@@ -1,6 +1,6 @@
 //! Which day and period a run gets that no tick has started, and when it is refused.
 
-use super::periods::job;
+use super::periods::{job, loaded};
 use super::{apply, done, line, read, refused, set_secret, write};
 use crate::node::{Home, until};
 
@@ -43,4 +43,11 @@ fn children_work_on_the_day_and_in_the_environment_of_their_parent() {
     done(line(&node, "schedule backfill drive --period 2026-03-09"));
     let expected = "2026-03-09 2026-03-10 real\n2026-03-09 2026-03-10 test\n";
     until(|| (read(&node, "log") == expected).then_some(()));
+}
+
+#[test]
+fn a_day_that_others_wait_for_runs_only_as_a_tick() {
+    let node = loaded();
+    refused(line(&node, "run load --param day=2026-03-02"), "schedule backfill load --period");
+    done(line(&node, "run report --param day=2026-03-02"));
 }
