@@ -1,9 +1,10 @@
 //! A delivery to a webhook starts a run, unless it has had one in the last seven days.
 
+use model::definition::{Alert, AlertTarget};
 use model::{Actor, RunId, level};
 use proto::record::Delivery;
 
-use super::{Hash, Job};
+use super::{Hash, Job, UNSIGNED};
 use crate::answer::{Answer, Refusal};
 use crate::context::Context;
 use crate::scheduling;
@@ -57,12 +58,21 @@ pub(super) fn apply(
     state.triggers_mut(&job.id).note(event.clone());
 
     // Whoever has paused the webhook knows that deliveries are lost.
-    let is_lost = matches!(event.outcome.as_str(), "refused" | "unavailable");
+    let is_lost = matches!(event.outcome.as_str(), "refused" | "unavailable" | UNSIGNED);
     if is_lost && state.triggers_mut(&job.id).paused.is_none() && context.level >= level::JOB_HEALTH
     {
         let outline = "a delivery to the webhook has started no run".to_owned();
         let summary = format!("{outline}: {}", event.detail);
-        scheduling::job_failed(state, context, &job.version, &job.definition, summary);
+        let mut definition = job.definition.clone();
+        if event.outcome == UNSIGNED {
+            // A stranger must not be able to start a job.
+            let is_message = |alert: &Alert| !matches!(alert.target, AlertTarget::Job(_));
+            definition.job.alerts.retain(is_message);
+            for schedule in &mut definition.schedules {
+                schedule.alerts.retain(is_message);
+            }
+        }
+        scheduling::job_failed(state, context, &job.version, &definition, summary);
         scheduling::default_receivers::job_failed(state, context, &job.definition, outline);
     }
     Ok(Answer::Delivered(Box::new(event)))

@@ -24,6 +24,9 @@ use crate::scheduling::with_authors_rights;
 use crate::state::State;
 use crate::{end, new_run, termination};
 
+/// The outcome of a request that was not signed with the secret of the webhook.
+pub const UNSIGNED: &str = "unsigned";
+
 impl State {
     /// The triggers of the jobs that have or had any.
     pub fn triggers(&self) -> &OrdMap<JobId, Arc<Triggers>> {

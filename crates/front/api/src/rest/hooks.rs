@@ -32,11 +32,11 @@ pub(super) async fn deliver(
     let header =
         |name: &str| Some(String::from_utf8_lossy(headers.get(name)?.as_bytes()).into_owned());
     let triggers = rest.service.handle.triggers();
-    let job = job
-        .parse::<JobId>()
-        .ok()
-        .filter(|job| triggers.may_be_delivery(job, &header))
-        .ok_or_else(unsigned)?;
+    let job = job.parse::<JobId>().map_err(|_| unsigned())?;
+    if !triggers.may_be_delivery(&job, &header) {
+        triggers.note_unsigned(&job, &header).await;
+        return Err(unsigned());
+    }
 
     let length = header(CONTENT_LENGTH.as_str()).and_then(|length| length.parse::<u64>().ok());
     let kib = length.map_or(Ok(BODY_KIB_MAX), |bytes| u32::try_from(bytes.div_ceil(1 << 10)));
@@ -50,8 +50,10 @@ pub(super) async fn deliver(
         .map_err(|_| Problem::bad_request("the body took longer than 20 s"))?
         .map_err(|_| too_large())?;
 
-    let event =
-        triggers.deliver(&job, &header, &body).await.map_err(unavailable)?.ok_or_else(unsigned)?;
+    let Some(event) = triggers.deliver(&job, &header, &body).await.map_err(unavailable)? else {
+        triggers.note_unsigned(&job, &header).await;
+        return Err(unsigned());
+    };
 
     // GitLab repeats no delivery, and after four answers of 4xx or 5xx in a row it stops sending for up to a day, or
     // for good. So an error would also cost the deliveries after a pause. GitHub disables nothing, and other senders

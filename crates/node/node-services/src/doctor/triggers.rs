@@ -8,7 +8,7 @@ use state_machine::triggers::Triggers;
 
 use super::evidence::Evidence;
 use super::findings::Findings;
-use crate::triggers::missed_deliveries;
+use crate::triggers::{is_latest_unsigned, missed_deliveries};
 
 pub(super) fn check(evidence: &Evidence, found: &mut Findings) {
     let state = &evidence.view.state;
@@ -27,6 +27,17 @@ pub(super) fn check(evidence: &Evidence, found: &mut Findings) {
 }
 
 fn of_webhook(name: &str, job: &RegisteredJob, triggers: &Triggers) -> Option<Finding> {
+    if is_latest_unsigned(triggers) && job.current().definition().webhook.is_some() {
+        let summary = format!("the latest request to the webhook of job {name} had a wrong secret");
+        let finding = Finding::new(FindingKind::WebhookRefusing, summary);
+        return Some(
+            finding.with_repair(
+                "give the sender the secret, and have it deliver again",
+                &history(name),
+            ),
+        );
+    }
+
     // A newer version of the job may be the repair.
     let latest = missed_deliveries(triggers).next()?;
     if latest.at_ms < job.current().applied_ms {

@@ -1,6 +1,7 @@
 //! Webhooks and watches: takes deliveries, and lists and pauses both.
 
 mod signature;
+mod unsigned;
 
 use model::{Cause, Hinted, JobId, Refused};
 use node_base::random::random_bytes;
@@ -17,6 +18,7 @@ pub use signature::Headers;
 use state_machine::Answer;
 use state_machine::triggers::Hash;
 use system::blocking::in_place;
+pub(crate) use unsigned::is_latest_unsigned;
 
 /// The most jobs that are listed.
 const LISTED_MAX: usize = 10_000;

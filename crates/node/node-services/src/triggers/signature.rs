@@ -40,6 +40,13 @@ fn has_token(secret: &str, header: Headers<'_>) -> bool {
         .is_some_and(|token| of(&token).verify(&of(secret).finalize().into_bytes()).is_ok())
 }
 
+/// Whether a request claims to know the secret, which that of a scanner does not.
+pub(super) fn is_claimed(header: Headers<'_>) -> bool {
+    [STANDARD_SIGNATURE, GITHUB_SIGNATURE, GITLAB_TOKEN]
+        .into_iter()
+        .any(|name| header(name).is_some())
+}
+
 /// Whether it is worth reading the body.
 pub(super) fn may_be_signed(secret: &str, header: Headers<'_>) -> bool {
     header(STANDARD_SIGNATURE).or_else(|| header(GITHUB_SIGNATURE)).is_some()

@@ -142,6 +142,21 @@ fn a_refused_delivery_is_a_failure_of_its_job() {
 }
 
 #[test]
+fn a_request_without_the_secret_sends_a_message_and_starts_no_job() {
+    let mut definition = with_webhook("deploy", false);
+    let mut rollback = webhook(AlertKind::Failed);
+    rollback.target = model::definition::AlertTarget::Job(job("rollback").id());
+    definition.job.alerts = vec![webhook(AlertKind::Failed), rollback];
+    let mut world = World::with_job(&job("rollback"));
+    world.accept(apply(&definition));
+
+    let event = TriggerEvent { outcome: "unsigned".into(), ..Default::default() };
+    world.accept(deliver("deploy", Delivery { event: Some(event), ..delivery(0) }));
+    assert_eq!(summaries(&world).len(), 1);
+    assert!(world.live_runs().is_empty());
+}
+
+#[test]
 fn default_receivers_hear_of_a_delivery_that_lacks_the_rights() {
     let mut world = World::with_node();
     world.accept(set_default("ops", true));

@@ -65,8 +65,25 @@ fn a_delivery_has_one_run_whatever_the_version_and_across_a_crash() {
     deliver(&node, "4", "guessed", &push("abc")).with(401);
     let ping = Call::post(&node, "/hooks/deploy", &push("abc")).header("x-github-event", "ping");
     ping.header("x-gitlab-token", "open sesame").answer().with(200);
-    assert_eq!(outcomes(&node, "deploy"), ["ran", "repeated", "ignored", "refused", "ignored"]);
+    assert_eq!(
+        outcomes(&node, "deploy"),
+        ["ran", "repeated", "ignored", "refused", "unsigned", "ignored"]
+    );
     assert_eq!(line(&node, "ps --all --json").json()["runs"][0]["run"], 1);
+}
+
+#[test]
+fn a_wrong_secret_is_noted_once_and_found_until_a_signed_delivery() {
+    let node = with_webhook();
+    let is_named = || line(&node, "doctor --json").stdout().contains("had a wrong secret");
+    for id in ["1", "2"] {
+        deliver(&node, id, "former", &push("a")).with(401);
+    }
+    assert!(is_named());
+    deliver(&node, "1", "open sesame", &push("a")).with(201);
+    deliver(&node, "3", "former", &push("a")).with(401);
+    assert!(!is_named());
+    assert_eq!(outcomes(&node, "deploy"), ["unsigned", "ran"]);
 }
 
 #[test]
