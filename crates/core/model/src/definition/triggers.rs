@@ -141,6 +141,14 @@ impl IncomingWebhook {
         }
         Ok(Some(params))
     }
+
+    /// A field that the condition names and the body lacks, which may be a typo.
+    pub fn missing_in_condition(&self, body: &[u8]) -> Option<&str> {
+        let root = serde_json::from_slice::<&RawValue>(body).ok()?;
+        let mut paths = condition::references(&self.condition)
+            .filter_map(|reference| reference.strip_prefix("body."));
+        paths.find(|path| field(root, path).is_none())
+    }
 }
 
 impl Watch {
@@ -164,6 +172,23 @@ impl JobDefinition {
     /// Whether it has a webhook or a watch.
     pub fn has_triggers(&self) -> bool {
         self.webhook.is_some() || self.watch.is_some()
+    }
+
+    /// Refuses a delivery that lacks the field for a date. With the default, it would work on another day.
+    pub fn require_dates(&self, given: &[(String, String)]) -> Result<(), String> {
+        let is_date = |name: &str| {
+            self.params
+                .iter()
+                .any(|param| param.name == name && param.kind == super::ParamType::Date)
+        };
+        for (name, template) in self.webhook.iter().flat_map(|webhook| &webhook.params) {
+            if is_date(name) && given.iter().all(|(other, _)| other != name) {
+                return Err(format!(
+                    "params.{name}: the request has no value for `{template}`, and a date takes no default"
+                ));
+            }
+        }
+        Ok(())
     }
 
     /// The job of one look of its watch, with the defaults of its parameters. It has no name, so it is no run of the job.

@@ -103,7 +103,15 @@ impl Triggers<'_> {
         let (outcome, detail, params) = match read {
             _ if is_ping => ("ignored", "it is a ping".to_owned(), Vec::new()),
             Ok(Some(params)) => ("", String::new(), params),
-            Ok(None) => ("ignored", "the condition is false".to_owned(), Vec::new()),
+            Ok(None) => {
+                let missing = webhook.missing_in_condition(body);
+                let remark = missing.map(|path| format!("; the body has no `{path:.100}`"));
+                (
+                    "ignored",
+                    format!("the condition is false{}", remark.unwrap_or_default()),
+                    Vec::new(),
+                )
+            }
             Err(why) => ("refused", format!("{why:.300}"), Vec::new()),
         };
 
@@ -217,6 +225,7 @@ pub(crate) fn missed_deliveries(
 
 /// Returns the first fault that the job has with these parameters.
 fn check_params(found: &FoundJob, params: &[(String, String)]) -> Result<(), String> {
+    found.definition.require_dates(params)?;
     let moment = timetable::moment(&found.definition, system::now_ms());
     let faults = match found.definition.instantiate(params, moment) {
         Ok(job) => job.faults(),

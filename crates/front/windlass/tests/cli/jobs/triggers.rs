@@ -87,6 +87,20 @@ fn a_wrong_secret_is_noted_once_and_found_until_a_signed_delivery() {
 }
 
 #[test]
+fn a_missing_field_is_named_and_gives_a_date_no_default() {
+    let node = with_webhook();
+    apply(&node, &DEPLOY.replace("commit: {}", "commit: {type: date, default: yesterday}"));
+    for body in
+        [json!({ "ref": "refs/heads/main" }), json!({ "ref": "refs/heads/main", "after": null })]
+    {
+        deliver(&node, "1", "open sesame", &body).with(422);
+    }
+    deliver(&node, "1", "open sesame", &push("2026-03-02")).with(201);
+    let ignored = deliver(&node, "2", "open sesame", &json!({})).with(200);
+    assert_eq!(ignored["detail"], "the condition is false; the body has no `ref`");
+}
+
+#[test]
 fn each_call_without_an_id_has_a_run() {
     let node = with_webhook();
     for run in [1, 2] {
