@@ -47,7 +47,7 @@ impl Triggers {
             .then(|| ended_ms.saturating_add(every_ms))
     }
 
-    /// Notes that the run which the watch has started for a key has failed.
+    /// Notes that the run which a trigger has started for a key has failed.
     pub(crate) fn note_failed_key(&mut self, key: Hash, run: RunId) {
         if self.failed_keys.len() >= Triggers::EVENTS_MAX {
             self.failed_keys.remove(0);

@@ -109,9 +109,10 @@ async fn change(
     let (answer, done) = match verb {
         Verb::Pause => (jobs.pause_triggers(request).await, "paused"),
         Verb::Resume => (jobs.resume_triggers(request).await, "resumed"),
-        Verb::Forget => {
-            (jobs.forget_keys(request).await, "its next look forgets the keys that are gone")
-        }
+        Verb::Forget => (
+            jobs.forget_keys(request).await,
+            "its failed runs are forgotten, and the next look forgets the keys that are gone",
+        ),
     };
     let status = answer.map_err(|status| client.failure(&what, &status))?.into_inner();
 

@@ -153,8 +153,6 @@ impl Triggers<'_> {
     ) -> Result<TriggerStatus, Refused> {
         if !found.definition.has_triggers() {
             return Err(has_none(&found.id));
-        } else if verb == Verb::Forget && found.definition.watch.is_none() {
-            return Err(Refused::invalid(format!("`{}` has no watch", found.id)));
         }
         let control = ControlTriggers {
             verb: verb.into(),

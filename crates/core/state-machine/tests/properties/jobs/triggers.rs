@@ -253,3 +253,25 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn a_recovery_names_the_deliveries_that_have_failed() {
+    let mut definition = with_webhook("load", false);
+    definition.params = vec![ParamSpec {
+        name: "file".into(),
+        kind: ParamType::String,
+        default: None,
+        choices: Vec::new(),
+        description: String::new(),
+    }];
+    definition.webhook.as_mut().unwrap().params = vec![("file".into(), "${body}".into())];
+    let mut world = World::with_job(&definition);
+    world.accept(set_default("ops", true));
+    for key in [1, 2] {
+        let params = vec![proto::job::Variable { name: "file".into(), value: key.to_string() }];
+        world.accept(deliver("load", Delivery { params, ..delivery(key) }));
+    }
+    world.end(1, FAILURE);
+    world.end(2, SUCCESS);
+    assert!(summaries(&world)[1].contains("still need a rerun: 1"), "{:?}", summaries(&world));
+}
