@@ -68,17 +68,31 @@ pub struct Value {
     pub is_string: bool,
     /// Describes the field that it stands for, if a result lacks that. Its text is empty then.
     pub missing_field: Option<String>,
+    /// What limits its comparisons.
+    pub shape: Shape,
+}
+
+/// What a value is, as far as its text does not tell.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Shape {
+    /// Nothing special.
+    #[default]
+    Plain,
+    /// The results of all elements of an array.
+    List,
+    /// The result of a task that has succeeded without writing one.
+    Unwritten,
 }
 
 impl Value {
     /// One that is a string, whatever it looks like.
     pub fn string(text: String) -> Value {
-        Value { text, is_string: true, missing_field: None }
+        Value { text, is_string: true, missing_field: None, shape: Shape::Plain }
     }
 
     /// One that is a number if it looks like one.
     pub fn word(text: String) -> Value {
-        Value { text, is_string: false, missing_field: None }
+        Value { text, is_string: false, missing_field: None, shape: Shape::Plain }
     }
 }
 
@@ -94,7 +108,7 @@ pub fn select(result: &str, path: &str) -> Option<Value> {
         };
     }
     let is_string = value.get().starts_with('"');
-    Some(Value { text: unquoted(value), is_string, missing_field: None })
+    Some(Value { text: unquoted(value), is_string, missing_field: None, shape: Shape::Plain })
 }
 
 /// The names of the fields next to the first one of a path that a result lacks; `None` if it is not JSON.

@@ -105,7 +105,7 @@ impl Values<'_> {
         match reference.strip_prefix("params.") {
             Some(name) => {
                 let text = self.param(name)?.to_owned();
-                Some(Value { text, is_string: !self.numbers.contains(&name), missing_field: None })
+                Some(Value { text, is_string: !self.numbers.contains(&name), ..Value::default() })
             }
             None if reference == "schedule.tick" => {
                 Some(Value::string(instant::rfc3339_seconds(self.moment.at_ms)))

@@ -2,7 +2,7 @@
 //!
 //! A value is only taken from what has ended, so it is the same whenever the task is sent to a node.
 
-use model::job::graph::condition::{self, Edition, Truth, Value};
+use model::job::graph::condition::{self, Edition, Shape, Truth, Value};
 use model::job::graph::reference::{self, Part};
 use model::job::limits::COMMAND_BYTES_MAX;
 use model::{ItemList, TaskPosition, TaskSpec, TaskState, results};
@@ -97,13 +97,15 @@ impl Run {
     pub fn is_paired(&self, task: TaskPosition, parent: TaskPosition) -> bool {
         let size =
             |task: TaskPosition| self.spec.tasks[task as usize].array.map(|array| array.count());
-        let mut parents = self.graph.iter().flat_map(|graph| graph.topology.parents(task));
-        size(task).is_some()
-            && size(task) == size(parent)
-            && parents.any(|edge| edge.task == parent && edge.is_element_wise)
+        size(task).is_some() && size(task) == size(parent) && self.needs_element_wise(task, parent)
     }
 
-    /// With `describes_missing`, a field that the result of a succeeded task lacks has a value that says so.
+    fn needs_element_wise(&self, task: TaskPosition, parent: TaskPosition) -> bool {
+        let mut parents = self.graph.iter().flat_map(|graph| graph.topology.parents(task));
+        parents.any(|edge| edge.task == parent && edge.is_element_wise)
+    }
+
+    /// With `describes_missing`, the value says what a succeeded task has not written, and whether it is a list.
     fn value(
         &self,
         task: TaskPosition,
@@ -142,7 +144,17 @@ impl Run {
             result(0).map(str::to_owned)
         };
 
-        if let Some(value) = whole.as_deref().and_then(|whole| results::select(whole, path)) {
+        let is_described = describes_missing && path.is_empty();
+        if is_described
+            && state == TaskState::Succeeded
+            && whole.as_deref().is_none_or(str::is_empty)
+        {
+            return Ok(Value { shape: Shape::Unwritten, ..Value::default() });
+        }
+        if let Some(mut value) = whole.as_deref().and_then(|whole| results::select(whole, path)) {
+            if is_described && spec.array.is_some() && !self.needs_element_wise(task, source) {
+                value.shape = Shape::List;
+            }
             return Ok(value);
         }
         if describes_missing && state == TaskState::Succeeded && !path.is_empty() {

@@ -14,7 +14,7 @@ use std::cmp::Ordering;
 use std::ops::Range;
 
 use crate::results;
-pub use crate::results::Value;
+pub use crate::results::{Shape, Value};
 
 /// How deeply parentheses and negations may be nested.
 const DEPTH_MAX: usize = 32;
@@ -289,6 +289,11 @@ impl<'a> Parser<'a> {
         }
 
         let is_order = !matches!(operator, "==" | "!=");
+        let misfit = misfit(left, right, is_order).or_else(|| misfit(right, left, is_order));
+        if let Some(why) = misfit {
+            return Ok(Truth { holds: false, doubt: Some(why.to_owned()), lack: None });
+        }
+
         // `${tasks.count.result} > ${params.least}` is about numbers, even if the parameter has no type.
         let is_about_strings = if is_order {
             left.is_string && right.is_string
@@ -318,6 +323,19 @@ impl<'a> Parser<'a> {
         };
         self.tokens = rest;
         Ok(value)
+    }
+}
+
+/// Why a comparison says nothing about what a task has found.
+fn misfit(value: &Value, other: &Value, is_order: bool) -> Option<&'static str> {
+    match value.shape {
+        Shape::List if is_order || !other.text.starts_with('[') => Some(
+            "the result of an array is a list; compare one element, as in `.result.0`, or check the list in a task",
+        ),
+        Shape::Unwritten if is_order => {
+            Some("a task has written no result; if it may be missing, compare it with `\"\"` first")
+        }
+        _ => None,
     }
 }
 

@@ -69,6 +69,25 @@ fn a_text_is_neither_more_nor_less_than_a_number() {
 }
 
 #[test]
+fn a_list_is_no_word_and_an_unwritten_result_has_no_order() {
+    let job = r#"tasks:
+- {name: all, array: 1-2, script: echo bad > $WINDLASS_RESULT}
+- {name: mute, script: exit 0}
+- {name: publish, needs: [all], if: '${tasks.all.result} != bad', script: exit 0}
+- {name: first, needs: [all], if: '${tasks.all.result.0} != bad', script: exit 0}
+- {name: more, needs: [mute], if: '${tasks.mute.result} > 0', script: exit 0}
+- {name: guarded, needs: [mute], if: '${tasks.mute.result} != "" && ${tasks.mute.result} > 0', script: exit 0}
+- {name: flag, needs: [mute], if: '${tasks.mute.result} == changed', script: exit 0}"#;
+    let node = Home::new().up();
+    run(&node, job);
+    let shown = super::states(&node, "g");
+    assert!(
+        shown.ends_with("publish=dead first=skipped more=dead guarded=skipped flag=skipped"),
+        "{shown}"
+    );
+}
+
+#[test]
 fn a_list_fans_out_and_an_empty_one_has_succeeded() {
     let job = |list: &str| {
         format!(
