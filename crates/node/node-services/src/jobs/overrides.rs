@@ -25,7 +25,11 @@ pub(super) fn escaped<'a>(
             return Some(fault(&before.definition, name, "would lose that value"));
         }
 
-        let is_set = |name: &&String| values(definition, name).iter().any(Option::is_some);
+        let is_set = |name: &&String| {
+            let mut sealed = definition.job.tasks.iter().flat_map(|task| &task.secrets);
+            values(definition, name).iter().any(Option::is_some)
+                || sealed.any(|one| one.name == **name)
+        };
         registered.iter().filter(|other| is_beside(other, definition)).find_map(|other| {
             let name = changed(other, definition).find(is_set)?;
             Some(fault(other, name, "this new job would have another value"))
