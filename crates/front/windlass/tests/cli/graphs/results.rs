@@ -80,7 +80,7 @@ fn a_list_is_no_word_and_an_unwritten_result_has_no_order() {
 - {name: flag, needs: [mute], if: '${tasks.mute.result} == changed', script: exit 0}"#;
     let node = Home::new().up();
     run(&node, job);
-    let shown = super::states(&node, "g");
+    let shown = states(&node, "g");
     assert!(
         shown.ends_with("publish=dead first=skipped more=dead guarded=skipped flag=skipped"),
         "{shown}"
