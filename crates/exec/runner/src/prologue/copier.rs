@@ -126,7 +126,8 @@ impl Copier {
                 self.note(notices.and_then(|notices| notices.of_signal(signal)));
                 // The supervisor adds this line to its own copy.
                 if signal == notice::LEFTOVERS {
-                    self.files.write(self.streams.len() - 1, notice::LEFTOVERS_ENDED);
+                    self.files
+                        .write(self.streams.len() - 1, model::outcome::LEFTOVERS_ENDED.as_bytes());
                 }
             }
 

@@ -25,12 +25,8 @@ const CAUSES: [(i32, &str); 4] = [
 
 /// The real-time signal for an attempt that the supervisor kills for its memory.
 const OUT_OF_MEMORY: i32 = 44;
-/// The real-time signal for [`LEFTOVERS_ENDED`].
+/// The real-time signal for [`model::outcome::LEFTOVERS_ENDED`].
 pub(super) const LEFTOVERS: i32 = 45;
-
-/// The last line of an attempt whose exit code says nothing about the work that was cut short.
-pub(crate) const LEFTOVERS_ENDED: &[u8] =
-    b"windlass: processes that the task had left running were ended; `wait` for them if their work matters\n";
 
 /// Tells the copier among these processes that the attempt is being stopped.
 pub(crate) fn tell(pids: Vec<Pid>, cause: StopCause, runs_again: bool) {

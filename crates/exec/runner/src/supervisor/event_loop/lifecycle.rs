@@ -11,7 +11,7 @@ use segments::{Completion, Stream};
 use super::EventLoop;
 use super::directories::PROBE_POLL_US;
 use crate::containment::{Kind as ContainmentKind, reap_ended_children};
-use crate::prologue::notice::{self, LEFTOVERS_ENDED};
+use crate::prologue::notice;
 use crate::spawn::Pid;
 use crate::supervisor::checkpoint::CheckpointRequest;
 use crate::supervisor::contained::Contained;
