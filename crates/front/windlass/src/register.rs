@@ -32,6 +32,11 @@ pub(crate) struct Source {
 }
 
 impl Source {
+    /// A source that is not pruned.
+    pub(crate) fn named(source: Option<String>) -> Source {
+        Source { source, prune: false }
+    }
+
     /// Refuses to prune with only a part of the source, which would remove all other jobs.
     pub(crate) fn check(&self, paths: &[PathBuf]) -> Result<(), Failure> {
         if !self.prune {

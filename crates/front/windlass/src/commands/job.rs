@@ -106,7 +106,8 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     .map(|()| 0)
 }
 
-async fn list(client: &Client, json: bool) -> Result<(), Failure> {
+/// The registered jobs of all pages.
+pub(super) async fn all(client: &Client) -> Result<proto::api::ListJobsResponse, Failure> {
     let mut all = proto::api::ListJobsResponse::default();
     loop {
         let page =
@@ -115,9 +116,13 @@ async fn list(client: &Client, json: bool) -> Result<(), Failure> {
         all.jobs.extend(page.jobs);
         all.next_after = page.next_after;
         if all.next_after.is_empty() {
-            break;
+            return Ok(all);
         }
     }
+}
+
+async fn list(client: &Client, json: bool) -> Result<(), Failure> {
+    let all = all(client).await?;
     if json {
         return out::json(&json::RegisteredJobs::from(&all));
     }

@@ -60,6 +60,19 @@ impl Crontab {
         Some(path.file_name()?.to_string_lossy().into_owned())
     }
 
+    /// What tells it from the other crontabs of its machine. `user` is the one who runs its lines,
+    /// whose crontab may be read by `crontab`, from the spool or from stdin.
+    pub(super) fn identity(&self, user: &str) -> String {
+        match &self.file {
+            Some(path) if path != Path::new("-") && self.spool_user().is_none() => {
+                // Links are not followed, since a deployment may point them to a new file each time.
+                let path = std::path::absolute(path).unwrap_or_else(|_| path.clone());
+                format!("{user}:{}", path.display())
+            }
+            _ => user.to_owned(),
+        }
+    }
+
     /// Replaces the text, unless somebody has changed it since it was read.
     pub(super) fn replace(&self, text: &str) -> Result<(), Failure> {
         let failed = |why: String| {

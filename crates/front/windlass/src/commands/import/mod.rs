@@ -6,6 +6,7 @@ mod disk;
 mod machine;
 mod register;
 mod report;
+mod source;
 mod taken_over;
 mod timer;
 
@@ -82,6 +83,9 @@ struct CrontabArgs {
     /// Comment out each line that is registered, so that nothing runs twice
     #[arg(long, conflicts_with = "dry_run")]
     take_over: bool,
+    /// Add jobs although earlier ones have lost their lines, and keep those
+    #[arg(long)]
+    keep: bool,
     #[command(flatten)]
     common: CommonArgs,
 }
@@ -338,6 +342,7 @@ impl CrontabArgs {
 
         let context = Context { mail_domains, ..common.context(Choices::default())? };
         let found = import::crontab(&crontab.text, is_system, self.cron(), &context);
+        let identity = crontab.identity(&context.user.name);
         let left_alone = common.left_alone(&crontab, &found, target).await?;
         let text = taken_over::without(&crontab.text, &left_alone);
         let read = |context: &Context<'_>| import::crontab(&text, is_system, self.cron(), context);
@@ -345,9 +350,15 @@ impl CrontabArgs {
             common.read_for_node(context, target, vec![crontab.name.clone()], read).await?;
         taken_over::complete_notes(&mut report.import, left_alone);
 
-        let applied = if common.dry_run || report.import.jobs.is_empty() {
-            Vec::new()
-        } else if self.take_over && report.import.jobs.iter().any(|job| !job.is_taken_over) {
+        if common.dry_run || report.import.jobs.is_empty() {
+            return Ok((report, Vec::new()));
+        }
+
+        report.source = Some(source::name(&identity, &report.import));
+        if !self.keep {
+            source::check_gone(&Client::connect(target).await?, &report, &found).await?;
+        }
+        let applied = if self.take_over && report.import.jobs.iter().any(|job| !job.is_taken_over) {
             take_over_lines(&crontab, &mut report, target).await?
         } else {
             register::all(&mut Client::connect(target).await?, &mut report).await?

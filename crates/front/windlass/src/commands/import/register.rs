@@ -10,7 +10,7 @@ use tonic::Code;
 
 use super::report::Report;
 use crate::failure::Failure;
-use crate::register::{Registration, name_taken};
+use crate::register::{Registration, Source, name_taken};
 use crate::transfer;
 use crate::user;
 
@@ -105,7 +105,14 @@ pub(super) async fn check_node(client: &Client, report: &Report) -> Result<(), F
 
 fn registration(report: &Report, dry_run: bool) -> Registration {
     let definitions = report.import.jobs.iter().map(|job| job.definition.clone()).collect();
-    Registration { definitions, dry_run, reason: REASON.to_owned(), ..Registration::default() }
+    let source = Source::named(report.source.clone());
+    Registration {
+        definitions,
+        dry_run,
+        reason: REASON.to_owned(),
+        source,
+        ..Registration::default()
+    }
 }
 
 async fn send(

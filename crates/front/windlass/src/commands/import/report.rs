@@ -14,6 +14,8 @@ use crate::show::table::printable;
 #[derive(Default)]
 pub(super) struct Report {
     pub(super) import: Import,
+    /// The source that its jobs are registered with.
+    pub(super) source: Option<String>,
     files: Vec<String>,
     /// For each job, the position of its file.
     job_files: Vec<usize>,
@@ -30,7 +32,7 @@ fn verdict(note: &Note) -> &'static str {
 impl Report {
     pub(super) fn new(import: Import, mut files: Vec<String>) -> Report {
         files.extend(import.more_files.iter().cloned());
-        Report { job_files: vec![0; import.jobs.len()], import, files }
+        Report { job_files: vec![0; import.jobs.len()], import, source: None, files }
     }
 
     /// The report on a file of which nothing was imported.

@@ -48,6 +48,33 @@ fn importing_again_updates_what_was_taken_over_but_revives_nothing() {
 }
 
 #[test]
+fn an_edited_line_is_refused_until_its_old_job_is_removed_or_kept() {
+    let node = Home::new().up();
+    let import = |flags: &str| line(&node, &format!("import crontab {flags}"));
+    write(&node, "crontab", CRONTAB);
+    done(import("crontab"));
+    let old = names(&node).remove(0);
+
+    let edited = CRONTAB.replace("hello", "bye");
+    write(&node, "crontab", &edited);
+    refused(import("crontab --take-over"), &format!("windlass job rm {old}"));
+    assert_eq!((read(&node, "crontab"), names(&node).len()), (edited, 1));
+    done(node.windlass(&["job", "rm", &old]));
+    done(import("crontab --take-over"));
+
+    write(&node, "crontab", &format!("{}7 3 29 2 * echo added\n", read(&node, "crontab")));
+    done(import("crontab --take-over"));
+    write(&node, "other", "7 3 29 2 * echo other\n");
+    done(import("other"));
+
+    write(&node, "crontab", "7 3 29 2 * echo after tidying\n");
+    refused(import("crontab"), "--keep");
+    done(import("crontab --keep"));
+    done(import("crontab"));
+    assert_eq!(names(&node).len(), 4);
+}
+
+#[test]
 fn importing_twice_registers_once() {
     let node = Home::new().up();
     write(&node, "crontab", CRONTAB);
