@@ -420,7 +420,7 @@ impl CommonArgs {
         })
     }
 
-    /// A warning for each line that was taken over, but whose job must not be updated. A dry run knows of none.
+    /// A refusal for each line that was taken over, but whose job must not be updated. A dry run knows of none.
     async fn left_alone(
         &self,
         crontab: &Crontab,

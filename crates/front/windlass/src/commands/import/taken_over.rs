@@ -20,7 +20,7 @@ pub(super) struct Destination<'a> {
     pub(super) has_zone: bool,
 }
 
-/// A warning for each line whose job has to stay as it is.
+/// A refusal for each line whose job has to stay as it is.
 pub(super) async fn left_alone(
     client: &Client,
     found: &Import,
@@ -33,7 +33,7 @@ pub(super) async fn left_alone(
             file: 0,
             line: job.line,
             subject: "job".into(),
-            verdict: Verdict::Warning,
+            verdict: Verdict::Refused,
             text: format!("`{}` is not updated: {why}", job.definition.id()),
             flag: None,
         });
@@ -53,11 +53,15 @@ async fn obstacle(
         Err(status) => return Err(client.failure(&format!("look for `{id}`"), &status)),
     };
     let Some(registered) = definition.and_then(|job| JobDefinition::try_from(job).ok()) else {
-        return Ok(Some("there is no such job; uncomment the line to import it anew".to_owned()));
+        return Ok(Some(
+            "there is no such job; delete the line, or uncomment it to import it anew".to_owned(),
+        ));
     };
 
     if !register::is_imported(client, &id).await? {
-        return Ok(Some("it was edited by hand; change its job file".to_owned()));
+        return Ok(Some(
+            "it was edited by hand; change its job file, and delete the line".to_owned(),
+        ));
     }
     if let [node] = register::nodes(&registered)
         && destination.node != Some(node.as_str())
@@ -80,7 +84,7 @@ pub(super) fn without(text: &str, notes: &[Note]) -> String {
     lines.map(|(number, line)| if has_note(number) { "#\n" } else { line }).collect()
 }
 
-/// Adds the warnings for the lines that are left alone, and warns of the variables that reach no job.
+/// Adds the refusals of the lines that are left alone, and warns of the variables that reach no job.
 pub(super) fn complete_notes(import: &mut Import, left_alone: Vec<Note>) {
     let last_line = import.jobs.last().map_or(0, |job| job.line);
     for note in &mut import.notes {

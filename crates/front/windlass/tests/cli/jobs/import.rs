@@ -42,8 +42,8 @@ fn importing_again_updates_what_was_taken_over_but_revives_nothing() {
     assert_eq!(done(node.windlass(&["run", name])), "SECOND\n");
 
     done(node.windlass(&["job", "rm", name]));
-    let said = import();
-    assert!(said.contains("there is no such job") && !said.contains("taken:"), "{said}");
+    let again = line(&node, "import crontab crontab --take-over");
+    refused(again, "there is no such job");
     assert!(names(&node).is_empty());
 }
 
