@@ -4,7 +4,7 @@ pub mod mail;
 
 use std::time::Duration;
 
-use model::job::alerts::{AlertState, AlertTarget};
+use model::job::alerts::{AlertState, AlertTarget, is_in_domains};
 use model::job::is_simple_name;
 use model::{Cause, Hinted, Missing, Observer, Refused};
 use node_base::random::random_bytes;
@@ -18,6 +18,8 @@ use system::blocking::in_place;
 
 /// Longer than one try can take.
 const TEST_TIMEOUT: Duration = Duration::from_secs(45);
+/// How many receivers and jobs a refusal names.
+const NAMED_MAX: usize = 10;
 
 /// The alerts that a named receiver gets without being named by a job. `None` changes nothing, so that a new
 /// address does not end them.
@@ -137,6 +139,10 @@ impl Alerts<'_> {
         let server = server.map(mail::completed).transpose().map_err(|faults| {
             Refused::invalid(Vec::from_iter(faults.iter().map(ToString::to_string)).join("; "))
         })?;
+        if let Some(server) = &server {
+            let view = self.state.view().await?;
+            in_place(|| check_domains(&view.state, server))?;
+        }
         let set = record::SetMailServer {
             server,
             because: Some(because.into()),
@@ -159,6 +165,43 @@ fn check_removal(state: &State, name: &str) -> Result<(), Refused> {
         ))),
         None => Ok(()),
     }
+}
+
+/// Refuses a server whose domains would cut off a receiver or a registered job.
+fn check_domains(state: &State, server: &MailServer) -> Result<(), Refused> {
+    let before = state.alerts().mail_server();
+    let cut_off = |target: &AlertTarget| match target {
+        AlertTarget::Mail { address, .. }
+            if !is_in_domains(address, &server.domains)
+                && before.is_none_or(|before| is_in_domains(address, &before.domains)) =>
+        {
+            Some(address.clone())
+        }
+        _ => None,
+    };
+
+    let mut users = Vec::new();
+    for (name, target) in state.alerts().receivers() {
+        users.extend(cut_off(target).map(|address| format!("the receiver `{name}` ({address})")));
+    }
+    for (id, job) in state.jobs().iter() {
+        let definition = job.current().definition();
+        let address = definition.alerts().find_map(|(_, alert)| cut_off(&alert.target));
+        users.extend(address.map(|address| format!("the job `{id}` ({address})")));
+    }
+    if users.is_empty() {
+        return Ok(());
+    }
+
+    if users.len() > NAMED_MAX {
+        let more = users.len() - NAMED_MAX;
+        users.truncate(NAMED_MAX);
+        users.push(format!("and {more} more"));
+    }
+    Err(Refused::Conflict(Hinted::new(
+        format!("these domains would end the mail of {}", users.join(", ")),
+        "each call replaces all domains, so name the earlier ones too; or first change or remove those addresses",
+    )))
 }
 
 /// What uses this named secret, among the settings of alerts.

@@ -78,6 +78,22 @@ fn mail_needs_a_server_an_allowed_domain_and_a_trusted_certificate() {
     assert_eq!(smtp.mails(1).len(), 1);
 }
 
+#[test]
+fn new_domains_must_not_cut_off_a_receiver_or_a_job() {
+    let node = Home::new().up();
+    let set = |domains: &str| {
+        line(&node, &format!("alert mail-server 127.0.0.1:1 --from a@a.org --domain {domains}"))
+    };
+    done(set("example.org,example.net,example.edu"));
+    done(line(&node, "alert set ops ops@example.org"));
+    write(&node, "crontab", "MAILTO=ann@example.net\n0 0 29 2 * false\n");
+    done(line(&node, "import crontab crontab"));
+
+    refused(set("example.net"), "the receiver `ops` (ops@example.org)");
+    refused(set("example.org"), "(ann@example.net)");
+    done(set("example.org,example.net,example.com"));
+}
+
 /// Sets the mail server, with a login by OAuth 2 and the client's secret in the secret `app`.
 fn set_oauth(node: &Node, smtp: &Smtp, flags: &str) -> Value {
     let server = format!("{} --from cron@example.org --domain example.org", smtp.words);
