@@ -96,6 +96,8 @@ named_enum! {
         LimitsNotEnforced = "limits_not_enforced",
         /// The tasks of a token run as root or as a node's user, so its role does not limit it.
         TokenExceedsRole = "token_exceeds_role",
+        /// The mail server has a loopback address, so each control node needs its own.
+        MailServerLocal = "mail_server_local",
         /// A cluster of several machines depends on one of them.
         SingleVoter = "single_voter",
     }
@@ -114,6 +116,7 @@ impl FindingKind {
                 | FindingKind::VersionsDiffer
                 | FindingKind::LimitsNotEnforced
                 | FindingKind::TokenExceedsRole
+                | FindingKind::MailServerLocal
                 | FindingKind::SingleVoter
         )
     }

@@ -163,6 +163,9 @@ pub struct SetMailServer {
     pub server: Option<MailServer>,
     /// Removes it instead.
     pub remove: bool,
+    /// Confirms that each control node has a server at this loopback address. Without it, a cluster
+    /// with several control nodes refuses such an address.
+    pub on_each_control_node: bool,
     /// A human-readable reason.
     #[schema(max_length = 1000)]
     pub reason: Option<String>,

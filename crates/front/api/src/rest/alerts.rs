@@ -117,11 +117,16 @@ pub(super) async fn set_mail_server(
     caller: Caller,
     body: Body<SetMailServer>,
 ) -> Result<Json<AlertSettings>, Problem> {
-    let SetMailServer { server, remove, reason, actor } = body.validated()?;
+    let SetMailServer { server, remove, on_each_control_node, reason, actor } = body.validated()?;
     if server.is_some() == remove {
         return Err(Problem::parameter("server", "is needed, unless there is `remove` instead"));
     }
     let (reason, actor) = ChangeRequest { reason, actor }.into_parts();
-    let request = api::SetMailServerRequest { server: server.map(Into::into), reason, actor };
+    let request = api::SetMailServerRequest {
+        server: server.map(Into::into),
+        reason,
+        actor,
+        on_each_control_node,
+    };
     Ok(Json((&rest.service.set_mail_server(&caller, request).await?).into()))
 }

@@ -32,6 +32,16 @@ pub fn server_for<'a>(state: &'a State, address: &str) -> Result<&'a MailServer,
     }
 }
 
+/// Whether a change of leader would send mail to another machine.
+pub(crate) fn depends_on_leader(state: &State, server: &MailServer) -> bool {
+    let control_nodes = state.members().iter().filter(|(_, member)| member.roles.control);
+    is_loopback(&server.host) && control_nodes.count() > 1
+}
+
+fn is_loopback(host: &str) -> bool {
+    host.eq_ignore_ascii_case("localhost") || host.parse().is_ok_and(|it: IpAddr| it.is_loopback())
+}
+
 /// The named secrets in the settings, each with the name of its field.
 pub fn secrets(server: &mut MailServer) -> Vec<(&'static str, &mut SecretRef)> {
     let mut fields = vec![("password", &mut server.password)];
@@ -126,8 +136,7 @@ pub(super) fn completed(mut server: MailServer) -> Result<MailServer, Vec<Fault>
 /// For each rule whether it is kept, its field, and what it demands.
 fn oauth_checks(oauth: &MailOauth) -> [(bool, &'static str, &'static str); 4] {
     let MailOauth { token_url, client_id, client_secret, scope, refresh_token: _ } = oauth;
-    let host = host_of(token_url);
-    let is_own = host == "localhost" || host.parse().is_ok_and(|it: IpAddr| it.is_loopback());
+    let is_own = is_loopback(host_of(token_url));
     let is_private = is_url(token_url) && (token_url.starts_with("https://") || is_own);
     let is_text =
         |text: &str| text.len() <= OAUTH_TEXT_BYTES_MAX && !text.contains(char::is_control);

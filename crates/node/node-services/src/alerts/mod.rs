@@ -134,6 +134,7 @@ impl Alerts<'_> {
     pub async fn set_mail_server(
         &self,
         server: Option<MailServer>,
+        is_on_each_control_node: bool,
         because: Cause,
     ) -> Result<(), Refused> {
         let server = server.map(mail::completed).transpose().map_err(|faults| {
@@ -141,6 +142,15 @@ impl Alerts<'_> {
         })?;
         if let Some(server) = &server {
             let view = self.state.view().await?;
+            if !is_on_each_control_node && mail::depends_on_leader(&view.state, server) {
+                return Err(Refused::Conflict(Hinted::new(
+                    format!(
+                        "mail is sent by whichever control node leads, and `{}` is another machine for each",
+                        server.host
+                    ),
+                    "name a server that all of them reach; if each has its own, give `--on-each-control-node`",
+                )));
+            }
             in_place(|| check_domains(&view.state, server))?;
         }
         let set = record::SetMailServer {

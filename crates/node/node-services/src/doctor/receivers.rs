@@ -8,6 +8,7 @@ use state_machine::State;
 
 use super::evidence::Evidence;
 use super::findings::Findings;
+use crate::alerts::mail;
 
 pub(super) fn check(evidence: &Evidence, found: &mut Findings) {
     let state = &evidence.view.state;
@@ -19,6 +20,17 @@ pub(super) fn check(evidence: &Evidence, found: &mut Findings) {
             &shell_line(["windlass", "alert", "test", name]),
         );
         found.add_about(name, finding);
+    }
+
+    // Control nodes may have joined since the server was set.
+    if state.alerts().mail_server().is_some_and(|server| mail::depends_on_leader(state, server)) {
+        let summary =
+            "mail goes to a loopback address, so it stops under a leader without a mail server"
+                .to_owned();
+        found.add(Finding::new(FindingKind::MailServerLocal, summary).with_repair(
+            "run a mail server on each control node, or set one that all of them reach",
+            "windlass alert mail-server --help",
+        ));
     }
 }
 

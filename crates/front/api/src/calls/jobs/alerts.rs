@@ -102,7 +102,7 @@ impl Service {
         caller: &Caller,
         request: SetMailServerRequest,
     ) -> Result<AlertSettings, Refused> {
-        let SetMailServerRequest { mut server, reason, actor } = request;
+        let SetMailServerRequest { mut server, reason, actor, on_each_control_node } = request;
         caller.require_role(Role::Operator, "set the mail server")?;
         for (field, named) in server.as_mut().map(mail::secrets).unwrap_or_default() {
             let view = self.handle.state().view().await?;
@@ -112,7 +112,10 @@ impl Service {
             *named = (&secret).into();
         }
         let because = caller.cause(&actor, reason)?;
-        self.handle_for(caller).alerts().set_mail_server(server, because).await?;
+        self.handle_for(caller)
+            .alerts()
+            .set_mail_server(server, on_each_control_node, because)
+            .await?;
         self.get_alert_settings(caller).await
     }
 

@@ -69,6 +69,9 @@ pub(super) struct Args {
     /// Trust the authorities in FILE instead of those of the system
     #[arg(long, value_name = "FILE")]
     server_ca: Option<PathBuf>,
+    /// Confirm that each control node has a server at `localhost`
+    #[arg(long, requires = "server")]
+    on_each_control_node: bool,
     /// Send no more mail
     #[arg(long, conflicts_with_all = ["server", "from", "domains", "user", "tls", "server_ca"])]
     remove: bool,
@@ -113,7 +116,12 @@ pub(super) async fn set(client: &Client, args: Args) -> Result<(), Failure> {
         oauth: oauth.map(Box::new),
     });
 
-    let request = SetMailServerRequest { server, reason: args.reason, actor: user::actor() };
+    let request = SetMailServerRequest {
+        server,
+        reason: args.reason,
+        actor: user::actor(),
+        on_each_control_node: args.on_each_control_node,
+    };
     let settings = client.jobs().set_mail_server(request).await;
     let settings =
         settings.map_err(|status| client.failure("set the mail server", &status))?.into_inner();

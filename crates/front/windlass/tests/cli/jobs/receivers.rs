@@ -94,6 +94,18 @@ fn new_domains_must_not_cut_off_a_receiver_or_a_job() {
     done(set("example.org,example.net,example.com"));
 }
 
+#[test]
+fn a_mail_server_on_loopback_must_be_on_each_control_node() {
+    let node = Home::new().up_with(&["--peer", "127.0.0.1:0"]);
+    let set = "alert mail-server localhost:1 --from a@example.org --domain example.org";
+    done(line(&node, set));
+
+    let _beta = crate::node::join(&node, "true", "control,worker", &["--peer", "127.0.0.1:0"]);
+    until(|| line(&node, "doctor --json").stdout().contains("mail_server_local").then_some(()));
+    refused(line(&node, set), "--on-each-control-node");
+    done(line(&node, &format!("{set} --on-each-control-node")));
+}
+
 /// Sets the mail server, with a login by OAuth 2 and the client's secret in the secret `app`.
 fn set_oauth(node: &Node, smtp: &Smtp, flags: &str) -> Value {
     let server = format!("{} --from cron@example.org --domain example.org", smtp.words);
