@@ -34,7 +34,9 @@ impl Message {
     /// Quotes the last lines of both streams instead, so that neither displaces the other. Only a mail has room for that.
     #[must_use]
     pub fn with_streams(self, stdout: &str, stderr: &str) -> Message {
-        let ends = [stdout, stderr].map(last_lines);
+        let mut ends = Vec::from([stdout, stderr].map(last_lines));
+        // The note on dropped output is in both streams.
+        ends.dedup();
         let output = Vec::from_iter(ends.into_iter().filter(|end| !end.is_empty())).join("\n\n");
         Message { output, ..self }
     }
@@ -89,6 +91,12 @@ fn last_lines(output: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn what_both_streams_have_is_quoted_once() {
+        let message = Message::new("title", &[], "", "").with_streams("note\n", "note\n");
+        assert_eq!(message.output(), "note");
+    }
 
     #[test]
     fn output_is_the_end_of_what_a_terminal_would_show() {
