@@ -131,9 +131,10 @@ fn details(run: &RunDetail, failed: Option<&ElementStatus>, has_no_name: bool) -
     if let Some(failed) = failed {
         let place = failed.attempts.last().map(|last| format!(" on {}", last.node));
         details.push(format!("element: {}{}", failed.id, place.unwrap_or_default()));
-        // The exit code of a task that a drain has stopped may well be 0.
+        // The exit code of a task that a drain or a shutdown has stopped may well be 0.
         let because = failed.attempts.last().and_then(|last| last.because.as_ref());
-        if let Some(because) = because.filter(|because| because.actor == Actor::Drain) {
+        let is_lost = failed.state == TaskState::Lost;
+        if let Some(because) = because.filter(|because| is_lost || because.actor == Actor::Drain) {
             details.push(format!("because: {:.100}", because.reason));
         }
         if let Some(item) = failed.item.clone().and_then(Item::into_text) {
