@@ -123,7 +123,7 @@ fn orphans(answer: &RemoveNodeResponse) -> Option<String> {
         count => format!("{count} jobs are"),
     };
     Some(format!(
-        "warning: {subject} pinned to the removed node: {names}; apply each with another node, or remove it with `windlass job rm`"
+        "warning: {subject} pinned to the removed node: {names}; unless a node of that name joins again, apply each with another node, or remove it with `windlass job rm`"
     ))
 }
 
