@@ -3,6 +3,7 @@
 //! An outcome states observed facts. [`Outcome::state`] is the only place that derives a final
 //! state from them.
 
+use crate::Checkpoint;
 use crate::rare::Rare;
 use crate::results::Results;
 use crate::state::TaskState;
@@ -82,6 +83,11 @@ impl StopCause {
     /// Whether the element is meant to run again, so that a stop that ends it has to replace this one.
     pub fn is_interruption(self) -> bool {
         self == StopCause::Checkpoint || self.for_node() == StopCause::Drain
+    }
+
+    /// Whether the attempt or its element has run out of time.
+    pub fn is_timeout(self) -> bool {
+        matches!(self, StopCause::Timeout | StopCause::Deadline)
     }
 
     /// The cause that the node is told. It does the same for all attempts that are to run again, so
@@ -233,6 +239,14 @@ impl Outcome {
     /// Whether it has ended with a checkpoint, and that is stored.
     pub fn is_checkpointed(&self) -> bool {
         self.stopped == Some(StopCause::Checkpoint) && self.results.checkpoint.is_some()
+    }
+
+    /// Whether it has timed out, and has said by its exit code that it has written a checkpoint. After a kill for
+    /// memory, its state is not trusted.
+    pub fn has_saved_at_timeout(&self) -> bool {
+        self.stopped.is_some_and(StopCause::is_timeout)
+            && self.ending == Ending::Exited { code: Checkpoint::EXIT_CODE.into() }
+            && !self.exceeded_memory()
     }
 
     /// Whether the start failed because the node lacks a directory.

@@ -161,6 +161,7 @@ fn pass_on_checkpoint(progress: Progress, final_state: Option<TaskState>, outcom
     // With this cause, the outcome would claim that the attempt has stored it.
     if final_state.is_some_and(TaskState::is_unsuccessful)
         && outcome.stopped != Some(StopCause::Checkpoint)
+        && outcome.results.checkpoint.is_none()
         && let Some(checkpoint) = progress.checkpoint
     {
         outcome.results.checkpoint = Some(Box::new(checkpoint));
@@ -182,6 +183,9 @@ fn update_checkpoint(
         return task.progress.set(ordinal, Progress::default());
     };
     let mut progress = task.progress.get(ordinal).after(outcome, failures > live.failures);
+    if outcome.has_saved_at_timeout() && level >= level::SAFE_DEFAULTS {
+        progress.ran_ms = 0;
+    }
 
     // With CRIU, the task goes on after a dump that cannot be stored.
     let exits_periodically =
@@ -206,7 +210,11 @@ fn update_graph(
 ) {
     let Some(graph) = &mut run.graph else { return };
     let task = attempt.element.task;
-    if outcome.is_checkpointed() && context.level >= level::IN_PLACE {
+    let resumes_after_timeout = final_state.is_none()
+        && outcome.has_saved_at_timeout()
+        && outcome.results.checkpoint.is_some()
+        && context.level >= level::SAFE_DEFAULTS;
+    if resumes_after_timeout || (outcome.is_checkpointed() && context.level >= level::IN_PLACE) {
         graph.children.note_checkpoint(task, ordinal);
     }
 

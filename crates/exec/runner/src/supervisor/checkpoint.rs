@@ -5,7 +5,7 @@
 //! ```
 //!
 //! The signal is sent once, so that it never interrupts the writing that it has caused. The attempt may
-//! take any time to answer, unless a drain reaches its deadline or the node is brought down.
+//! take any time to answer, unless it times out, a drain reaches its deadline or the node is brought down.
 //!
 //! With CRIU the signal goes to the shim, which tells the answer by itself. A dump may fail while the attempt goes on,
 //! so that signal is sent for each request and each interval.
@@ -89,6 +89,11 @@ impl CheckpointRequest {
     pub(super) fn overdue(&self, now: u64) -> Option<StopCause> {
         let (at, cause) = self.kill?;
         (at <= now).then_some(cause)
+    }
+
+    /// The cause of [`CheckpointRequest::finish_by`] if that is a timeout, which counts however the attempt ends.
+    pub(super) fn timeout(&self) -> Option<StopCause> {
+        self.kill.map(|(_, cause)| cause).filter(|cause| cause.is_timeout())
     }
 
     /// When there is something to do.

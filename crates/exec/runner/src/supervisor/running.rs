@@ -244,10 +244,12 @@ impl RunningAttempt {
         if cause == StopCause::Drain {
             return self.stop_with_checkpoint(now, cause);
         }
-        let is_timeout = matches!(cause, StopCause::Timeout | StopCause::Deadline);
-        if is_timeout && self.container.as_ref().is_some_and(Contained::has_engine) {
+        if cause.is_timeout() && self.container.as_ref().is_some_and(Contained::has_engine) {
             self.due_stop.get_or_insert_with(|| Box::new(DueStop::new(cause, now)));
             return;
+        }
+        if cause.is_timeout() {
+            return self.time_out(now, cause);
         }
         if cause.is_interruption() {
             self.ask_for_checkpoint(now);
@@ -265,6 +267,15 @@ impl RunningAttempt {
         let is_saving = self.main_exit.is_none()
             && self.checkpoint.as_mut().is_some_and(|request| request.finish_by(until, cause));
         if !is_saving {
+            self.terminate(now, cause);
+        }
+    }
+
+    /// Lets a task save its state for a rerun, which a dump is of no use to.
+    fn time_out(&mut self, now: u64, cause: StopCause) {
+        if self.task.checkpoint.is_some_and(|checkpoint| !checkpoint.criu) {
+            self.stop_with_checkpoint(now, cause);
+        } else {
             self.terminate(now, cause);
         }
     }
@@ -302,6 +313,15 @@ impl RunningAttempt {
 
     /// Sends the warning, enforces the timeout and asks for a checkpoint, if they are due.
     pub(super) fn check_timeouts(&mut self, now: u64) {
+        if self.main_exit.is_some()
+            && self.stopped.is_none()
+            && let Some(cause) = self.checkpoint.as_ref().and_then(|request| request.timeout())
+        {
+            if self.awaits_background() {
+                self.terminate(now, cause);
+            }
+            self.stopped = Some(cause);
+        }
         if self.next_timeout().is_none_or(|at| at > now) {
             return;
         }
@@ -316,7 +336,7 @@ impl RunningAttempt {
         {
             let cause = due.cause;
             self.due_stop = None;
-            self.terminate(now, cause);
+            self.time_out(now, cause);
         }
         self.signal_for_checkpoint(now);
         if self.main_exit.is_none()

@@ -160,6 +160,29 @@ fn a_rerun_of_what_has_failed_continues_from_its_last_checkpoint() {
 }
 
 #[test]
+fn a_timeout_takes_a_checkpoint_for_a_rerun_or_a_retry() {
+    let node = Home::new().up();
+    let script = format!(
+        "[ $(cat $WINDLASS_CHECKPOINT/n | wc -l) = 2 ] && exec sleep 0.2; {SAVES}; exit 85"
+    );
+    let ran = run(&node, "--timeout 2s", &script);
+    assert_eq!(ran.0.status.code(), Some(124), "{ran}");
+    assert_eq!(states(&node), ["timed_out"]);
+    assert!(node.windlass(&["status", "1"]).stdout().contains("1 checkpoint, of 4 B"));
+
+    // The checkpoint of a rerun replaces the one that it has started from.
+    node.windlass(&["rerun", "--failed", "--wait", "1"]);
+    assert_eq!(states(&node), ["timed_out"]);
+    done(node.windlass(&["rerun", "--failed", "--wait", "2"]));
+
+    done(run(&node, "--timeout 2s --retries 2", &script));
+    assert_eq!(states(&node), ["timed_out", "timed_out", "succeeded"]);
+
+    run(&node, "--timeout 2s", &format!("{SAVES}; exit 0"));
+    assert_eq!(states(&node), ["timed_out"]);
+}
+
+#[test]
 fn exit_code_85_is_a_failure_unless_it_was_asked_for() {
     let node = Home::new().up();
     let ran = run(&node, "", "exit 85");

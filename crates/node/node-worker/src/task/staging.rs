@@ -172,6 +172,9 @@ impl Turn {
         if outcome.stopped() == StopCause::Checkpoint {
             return self.collect_checkpoint(outcome).await;
         }
+        if self.has_saved_at_timeout(outcome).await {
+            self.clone().collect_checkpoint(outcome).await;
+        }
 
         let collect = || self.clone().run(Directories::collect);
         let (artifacts, fault) = match self.waiting.until_stored(self.attempt, collect).await {
@@ -203,6 +206,18 @@ impl Turn {
         {
             results.fault = fault;
         }
+    }
+
+    /// Whether the attempt has timed out, and has written a checkpoint by itself before it ended.
+    async fn has_saved_at_timeout(&self, outcome: &Outcome) -> bool {
+        let says_so = matches!(outcome.stopped(), StopCause::Timeout | StopCause::Deadline)
+            && model::Outcome::try_from(outcome.clone())
+                .is_ok_and(|end| end.has_saved_at_timeout());
+        if !says_so {
+            return false;
+        }
+        let saves = self.clone().run(|directories, attempt| Ok(directories.saves_itself(attempt)));
+        saves.await.unwrap_or(false)
     }
 
     /// Adds the checkpoint to an outcome, or the reason why there is none.

@@ -43,7 +43,9 @@ pub(super) fn facts(attempts: &[AttemptStatus]) -> Vec<(&'static str, String)> {
 /// The checkpoint that an attempt has ended with, unless it only passes on an earlier one.
 pub(super) fn stored(attempt: &AttemptStatus) -> Option<&Artifacts> {
     let outcome = attempt.outcome.as_ref()?;
-    if outcome.stopped() != StopCause::Checkpoint {
+    let has_saved_at_timeout =
+        || model::Outcome::try_from(outcome.clone()).is_ok_and(|end| end.has_saved_at_timeout());
+    if outcome.stopped() != StopCause::Checkpoint && !has_saved_at_timeout() {
         return None;
     }
     outcome.results.as_ref()?.checkpoint.as_deref()

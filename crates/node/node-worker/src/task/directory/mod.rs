@@ -389,6 +389,11 @@ impl Directories {
         self.note(attempt).is_ok_and(|note| note.is_dumped)
     }
 
+    /// Whether the attempt writes checkpoints by itself.
+    pub(super) fn saves_itself(&self, attempt: Attempt) -> bool {
+        self.note(attempt).is_ok_and(|note| !note.is_dumped && checkpoint_dir(&note.dir).exists())
+    }
+
     /// Where an attempt of the node's own user has its checkpoint.
     pub(super) fn own_checkpoint_dir(&self, attempt: Attempt) -> PathBuf {
         checkpoint_dir(&self.own.join(name(attempt)))
