@@ -16,6 +16,7 @@ use rustix::stdio::{dup2_stderr, dup2_stdout};
 use super::file_writer::FileWriter;
 use super::named_file::NamedFile;
 use super::notice::{self, COPIER, Notices, WAITING_COPIER};
+use super::output_mark::OutputMark;
 use crate::mask::{Masking, Masks};
 
 /// How often a write that has not finished is looked at.
@@ -46,6 +47,7 @@ pub(super) fn start(
     is_merged: bool,
     notices: Option<Notices>,
     masks: Option<Box<Masks>>,
+    mark: Option<OutputMark>,
 ) -> io::Result<()> {
     if !is_merged
         && error.is_none()
@@ -82,6 +84,10 @@ pub(super) fn start(
         let _ = rustix::thread::set_name(COPIER);
         let copier = Copier { streams, files: FileWriter::new(files), skips_files: false, masks };
         copier.run(&signals, notices.as_ref());
+        if let Some(mark) = mark {
+            // Without a mark, the next attempt appends.
+            let _ = mark.leave();
+        }
         std::process::exit(0);
     }
     container::unblock_signals();

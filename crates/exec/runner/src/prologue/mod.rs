@@ -9,6 +9,7 @@ mod copier;
 mod file_writer;
 mod named_file;
 pub(crate) mod notice;
+mod output_mark;
 mod slurm;
 mod terminal;
 mod terminal_client;
@@ -26,6 +27,7 @@ use proto::job::Array;
 use proto::supervisor::Prologue;
 
 use self::named_file::NamedFile;
+use self::output_mark::OutputMark;
 use crate::mask::Masks;
 use crate::spawn::forker::Starting;
 use crate::spawn::{StdinFile, is_file_server_error};
@@ -105,13 +107,24 @@ fn prepare(words: Vec<OsString>, mut starting: Starting) -> io::Result<Command> 
     };
     let output = open(&order.output, keeps_output)?;
     let error = open(&order.error, keeps_error)?;
+    let mark = output
+        .as_ref()
+        .filter(|file| !order.checkpoint_dir.is_empty() && !file.is_shared())
+        .and_then(|file| OutputMark::resume(order.checkpoint_dir.as_ref(), file.name()));
     drop(starting);
 
     let notices = order
         .is_slurm
         .then(|| notice::Notices::new(values.id, values.node, order.has_memory_limit));
     let masks = Masks::new(order.masked.iter().map(|secret| secret.masked_value.as_str()));
-    copier::start(output, error, order.merge_output, notices, masks.map_err(io::Error::other)?)?;
+    copier::start(
+        output,
+        error,
+        order.merge_output,
+        notices,
+        masks.map_err(io::Error::other)?,
+        mark,
+    )?;
     if order.expects_gpus && variable(task_variables::gpus::IDS).is_empty() {
         eprintln!("windlass: {NO_GPU}");
     }

@@ -45,6 +45,10 @@ impl NamedFile {
         Ok(NamedFile { name, file, is_shared, patience, failing_since: None, loss: None })
     }
 
+    pub(super) fn name(&self) -> &str {
+        &self.name
+    }
+
     /// The same file for another stream.
     pub(super) fn try_clone(&self) -> io::Result<NamedFile> {
         let file = self.file.try_clone()?;

@@ -110,8 +110,8 @@ impl PreparedTask {
         let needs = Arc::new(Needs::new(&spec, &options.output, &mounted, user.uid));
         let expects_gpus = is_exclusive(&options) && start.closed.is_some();
         let has_script = options.slurm.as_ref().is_some_and(|job| !job.script.is_empty());
-        let script_dir = has_script.then(|| host.script_dirs.dir(is_other_user.then_some(&user)));
-        let order = prologue::order(&spec, &mut options, &user, script_dir.as_ref(), masked)
+        let scripts = has_script.then(|| host.script_dirs.dir(is_other_user.then_some(&user)));
+        let order = prologue::order(&spec, &mut options, &user, scripts.as_ref(), masked, &staged)
             .map(|order| Prologue { task: start.task, expects_gpus, ..order });
         let hostfile = hostfile::add(&mut spec, &host.script_dirs, is_other_user);
 
@@ -201,7 +201,7 @@ impl PreparedTask {
             prologue,
             port,
             hostfile,
-            script_dir,
+            script_dir: scripts,
             grace_us: spec.grace_ms.unwrap_or_default().saturating_mul(1000),
         })
     }

@@ -3,7 +3,7 @@
 use model::job::slurm::{ENVIRONMENT, exported};
 use model::{Attempt, Ending, Outcome, ProcessOptions, Results};
 use proto::job::{Secret, Task, Variable};
-use proto::supervisor::Prologue;
+use proto::supervisor::{Prologue, Staged};
 
 use super::result_dirs::UserDir;
 use crate::prologue::{FAILED, script_path};
@@ -17,6 +17,7 @@ pub(super) fn order(
     user: &User,
     script_dir: Option<&UserDir>,
     mut masked: Vec<String>,
+    staged: &Staged,
 ) -> Option<Prologue> {
     let files = std::mem::take(&mut options.output);
     let slurm = options.slurm.take();
@@ -46,8 +47,11 @@ pub(super) fn order(
     // Only the first member of a batch job on several nodes has its files.
     let is_slurm_gang = slurm.is_some() && spec.gang.is_some();
     let continues = spec.checkpoint.as_ref().is_some_and(|checkpoint| checkpoint.from.is_some());
+    let saves_itself = spec.checkpoint.as_ref().is_some_and(|checkpoint| !checkpoint.criu);
+    let is_cut_back = saves_itself && !files.append && slurm.is_none();
 
     Some(Prologue {
+        checkpoint_dir: if is_cut_back { staged.checkpoint_dir.clone() } else { String::new() },
         has_siblings: is_several && !is_slurm_gang,
         masked: masked.collect(),
         output: files.stdout,

@@ -183,6 +183,16 @@ fn a_timeout_takes_a_checkpoint_for_a_rerun_or_a_retry() {
 }
 
 #[test]
+fn a_retry_cuts_the_output_file_back_to_its_checkpoint() {
+    let node = Home::new().up();
+    let script = format!(
+        "case $WINDLASS_ATTEMPT in 2) echo torn; exit 3;; 3) ls -A $WINDLASS_CHECKPOINT; exit;; esac; {SAVES}; exit 85"
+    );
+    done(run(&node, "--checkpoint-every 1s --retries 1 --output rows", &script));
+    assert_eq!(read(&node, "rows"), "1 found .\nn\n");
+}
+
+#[test]
 fn exit_code_85_is_a_failure_unless_it_was_asked_for() {
     let node = Home::new().up();
     let ran = run(&node, "", "exit 85");
