@@ -295,7 +295,10 @@ impl Outcome {
             Ending::Exited { code } if !self.results.fault.is_empty() => {
                 format!("exit code {code}, but {}", self.results.fault)
             }
-            Ending::Exited { code } => format!("exit code {code}"),
+            Ending::Exited { code } => self
+                .usage
+                .describe_exit_after_request()
+                .unwrap_or_else(|| format!("exit code {code}")),
             Ending::Signaled { signal } => format!("signal {signal} ({})", signal_name(*signal)),
             Ending::NotStarted(NotStarted::Withdrawn) => "stopped before it started".to_owned(),
             Ending::NotStarted(

@@ -22,6 +22,8 @@ pub struct Usage {
     pub pids_limit_reached: u64,
     /// The limits of its task that its node could not enforce.
     pub unenforced: Controllers,
+    /// If it has exited with 0 after a request for a checkpoint, how much later, in milliseconds; otherwise 0.
+    pub exit_after_request_ms: u64,
 }
 
 shared_default!(Usage);
@@ -43,6 +45,18 @@ impl Usage {
     pub fn peak_text(bytes: u64) -> String {
         let under = if bytes == Usage::MEMORY_PEAK_BYTES_MIN { "under " } else { "" };
         format!("{under}{}", text::size(bytes))
+    }
+
+    /// A remark on an exit code 0 that may have been meant as the answer to a request for a checkpoint.
+    pub fn describe_exit_after_request(&self) -> Option<String> {
+        let ms = self.exit_after_request_ms;
+        (ms > 0).then(|| {
+            format!(
+                "exit code 0 ({}.{:03}s after a request for a checkpoint; a task that has only saved its state must exit with 85)",
+                ms / 1000,
+                ms % 1000
+            )
+        })
     }
 
     /// Describes a kill for memory.

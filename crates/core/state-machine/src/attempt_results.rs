@@ -20,6 +20,10 @@ pub(crate) fn accept(
     level: u32,
     outcome: &mut Outcome,
 ) -> Option<ItemList> {
+    // Earlier versions cannot read it in history.
+    if level < level::SAFE_DEFAULTS && outcome.usage.exit_after_request_ms > 0 {
+        outcome.usage.exit_after_request_ms = 0;
+    }
     if level < level::GRAPHS {
         outcome.results = Rare::default();
         return None;

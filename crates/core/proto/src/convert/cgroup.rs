@@ -62,6 +62,7 @@ impl From<&Usage> for job::Usage {
             } as i32,
             pids_limit_reached: usage.pids_limit_reached,
             unenforced: usage.unenforced.bits(),
+            exit_after_request_ms: usage.exit_after_request_ms,
         }
     }
 }
@@ -80,6 +81,7 @@ impl From<job::Usage> for Usage {
             },
             pids_limit_reached: usage.pids_limit_reached,
             unenforced: Controllers::from_bits(usage.unenforced),
+            exit_after_request_ms: usage.exit_after_request_ms,
         }
     }
 }

@@ -21,7 +21,8 @@ const POSTPONE_US: u64 = 1_000_000;
 #[derive(Debug)]
 pub(super) struct CheckpointRequest {
     checkpoint: Checkpoint,
-    is_signaled: bool,
+    /// When a process has got the signal.
+    signaled_at: Option<u64>,
     phase: Phase,
     /// When the attempt is killed, and what for.
     kill: Option<(u64, StopCause)>,
@@ -37,12 +38,12 @@ impl CheckpointRequest {
     /// For an attempt that starts `now`.
     pub(super) fn new(checkpoint: Checkpoint, now: u64) -> CheckpointRequest {
         let phase = Phase::Idle { due_at: due_at(checkpoint, now) };
-        CheckpointRequest { checkpoint, is_signaled: false, phase, kill: None }
+        CheckpointRequest { checkpoint, signaled_at: None, phase, kill: None }
     }
 
     /// Asks for a checkpoint now.
     pub(super) fn ask(&mut self, now: u64) {
-        if !self.is_signaled || self.checkpoint.criu {
+        if !self.is_signaled() || self.checkpoint.criu {
             self.phase = Phase::Wanted { since: now, search_at: now };
         }
     }
@@ -63,7 +64,7 @@ impl CheckpointRequest {
         };
 
         self.phase = if send(self.checkpoint.request_signal()) {
-            self.is_signaled = true;
+            self.signaled_at = Some(now);
             let due_at = if self.checkpoint.criu { due_at(self.checkpoint, now) } else { None };
             Phase::Idle { due_at }
         } else {
@@ -74,12 +75,12 @@ impl CheckpointRequest {
 
     /// Whether a process has got the signal.
     pub(super) fn is_signaled(&self) -> bool {
-        self.is_signaled
+        self.signaled_at.is_some()
     }
 
     /// Lets an attempt that has got its signal go on until then. Returns whether it has got it.
     pub(super) fn finish_by(&mut self, at: u64, cause: StopCause) -> bool {
-        if self.is_signaled {
+        if self.is_signaled() {
             self.kill.get_or_insert((at, cause));
         }
         self.kill.is_some()
@@ -105,6 +106,18 @@ impl CheckpointRequest {
         request_at.into_iter().chain(self.kill.map(|(at, _)| at)).min()
     }
 
+    /// Notes an exit code 0 after the signal. It is a success, since the task may have finished in its last step.
+    pub(super) fn note_exit(&self, ended_at: u64, outcome: &mut Outcome) {
+        let has_finished =
+            outcome.ending == Ending::Exited { code: 0 } && outcome.stopped.is_none();
+        if has_finished
+            && !self.checkpoint.criu
+            && let Some(at) = self.signaled_at
+        {
+            outcome.usage.exit_after_request_ms = (ended_at.saturating_sub(at) / 1000).max(1);
+        }
+    }
+
     /// Marks the outcome if the attempt has answered. After a kill for memory, its state is not trusted.
     pub(super) fn complete(&self, outcome: &mut Outcome) {
         let answer = Ending::Exited { code: Checkpoint::EXIT_CODE.into() };
@@ -112,7 +125,7 @@ impl CheckpointRequest {
         if !has_answered || outcome.stopped.is_some() || outcome.exceeded_memory() {
             return;
         }
-        if self.is_signaled {
+        if self.is_signaled() {
             outcome.stopped = Some(StopCause::Checkpoint);
             outcome.results = Default::default();
         } else {

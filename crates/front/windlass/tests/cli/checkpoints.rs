@@ -193,6 +193,17 @@ fn a_retry_cuts_the_output_file_back_to_its_checkpoint() {
 }
 
 #[test]
+fn exit_code_0_after_a_request_is_a_success_with_a_remark() {
+    let node = Home::new().up();
+    let ran = run(&node, "--checkpoint-every 1s", SAVES);
+    assert_eq!(states(&node), ["succeeded"]);
+    for shown in [ran, node.windlass(&["status", "1"]), node.windlass(&["why", "1"])] {
+        let remark = "s after a request for a checkpoint; a task that has only saved";
+        assert!(shown.to_string().contains(remark), "{shown}");
+    }
+}
+
+#[test]
 fn exit_code_85_is_a_failure_unless_it_was_asked_for() {
     let node = Home::new().up();
     let ran = run(&node, "", "exit 85");

@@ -7,7 +7,7 @@ use model::{Controllers, Oom, Usage};
 use crate::bytes::{Decoder, Encoder};
 use crate::fact::AttemptFact;
 
-const VALUES: usize = 7;
+const VALUES: usize = 8;
 
 /// The column; empty if no row has any usage.
 pub(super) fn column(rows: &[&AttemptFact]) -> Vec<u8> {
@@ -54,6 +54,7 @@ fn values(usage: &Usage) -> [u64; VALUES] {
         oom,
         usage.pids_limit_reached,
         usage.unenforced.bits().into(),
+        usage.exit_after_request_ms,
     ]
 }
 
@@ -66,5 +67,6 @@ fn usage(values: [u64; VALUES]) -> Option<Usage> {
         oom: *[None, Some(Oom::Limit), Some(Oom::Machine)].get(usize::try_from(values[4]).ok()?)?,
         pids_limit_reached: values[5],
         unenforced: Controllers::from_bits(values[6].try_into().ok()?),
+        exit_after_request_ms: values[7],
     })
 }

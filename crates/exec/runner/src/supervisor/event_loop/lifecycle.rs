@@ -342,32 +342,36 @@ impl EventLoop {
             self.writer.append(attempt, Stream::Stderr, at_us, &masks.finish(&mut stderr));
             outcome.stdout_masked = stdout.has_masked;
         }
-        if cut && running.stopped.is_none() {
-            self.writer.append(
-                attempt,
-                Stream::Stderr,
-                outcome.ended_us,
-                LEFTOVERS_ENDED.as_bytes(),
-            );
-            outcome.output_bytes += LEFTOVERS_ENDED.len() as u64;
+        running.asked.reveal_answer(&mut outcome.ending);
+        if let Some(request) = &running.checkpoint {
+            request.note_exit(running.ended_at, &mut outcome);
         }
+        self.append_remarks(attempt, &mut outcome, cut && running.stopped.is_none());
 
-        self.report_end(
-            attempt,
-            outcome,
-            Some(completion(
-                attempt,
-                running.task,
-                running.container,
-                running.checkpoint,
-                running.asked,
-            )),
-        );
+        let completion = completion(attempt, running.task, running.container, running.checkpoint);
+        self.report_end(attempt, outcome, Some(completion));
         if let Some(State::Ending(end)) = self.held.get_mut(&attempt) {
             end.timeout_at = running.timeout_at;
         }
         if overdue {
             self.check_unkillable();
+        }
+    }
+
+    /// Says on the attempt's stderr why its work may be incomplete, although its exit code does not show that.
+    fn append_remarks(
+        &mut self,
+        attempt: Attempt,
+        outcome: &mut Outcome,
+        has_ended_leftovers: bool,
+    ) {
+        let exit =
+            outcome.usage.describe_exit_after_request().map(|text| format!("windlass: {text}\n"));
+        for line in
+            exit.as_deref().into_iter().chain(has_ended_leftovers.then_some(LEFTOVERS_ENDED))
+        {
+            self.writer.append(attempt, Stream::Stderr, outcome.ended_us, line.as_bytes());
+            outcome.output_bytes += line.len() as u64;
         }
     }
 
@@ -385,10 +389,8 @@ fn completion(
     task: Arc<PreparedTask>,
     container: Option<Contained>,
     checkpoint: Option<Box<CheckpointRequest>>,
-    asked: container::Asked,
 ) -> Completion {
     Box::new(move |outcome: &mut Outcome| {
-        asked.reveal_answer(&mut outcome.ending);
         if let Some(container) = container {
             container.add_results(outcome);
         }
