@@ -14,8 +14,8 @@ pub struct OutputFiles {
     pub stdout: String,
     /// The file for standard error; empty for none of its own.
     pub stderr: String,
-    /// Whether every attempt keeps what is in them. Without it, that holds for elements that share
-    /// a file, after a checkpoint, and for the errors of earlier attempts in `stderr`.
+    /// Whether every attempt keeps what is in them. Without it, that holds for the rows of its run in
+    /// a shared file, after a checkpoint, and for the errors of earlier attempts in `stderr`.
     pub append: bool,
 }
 

@@ -12,17 +12,15 @@ fn run(node: &Node, flags: &str, script: &str) -> crate::node::CommandOutput {
 }
 
 #[test]
-fn a_shared_file_that_keeps_its_content_gets_a_warning() {
+fn a_shared_file_starts_empty_unless_it_is_appended_to() {
     let node = Home::new().up();
-    for (flags, warns) in [
-        ("--array 1-2 --output same", true),
-        ("--array 1-2 --output %a --error %A", true),
-        ("--array 1-2 --output %j --error /dev/null", false),
-        ("--array 1-2 --output same --append", false),
-        ("--output same", false),
-    ] {
-        let ran = run(&node, &format!("-d {flags}"), "true");
-        assert_eq!(testkit::text(&ran.0.stderr).contains("is not emptied first"), warns, "{ran}");
+    for (flag, expected) in [("", "new\nnew\n"), (" --append", "old\nnew\nnew\n")] {
+        let path = node.home().path().join("same");
+        std::fs::write(&path, "old\n").unwrap();
+        std::fs::File::open(&path).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
+        let flags = format!("--array 1-2 --output same{flag}");
+        done(run(&node, &flags, "echo new$WINDLASS_EMPTY_SINCE"));
+        assert_eq!(read(&node, "same"), expected);
     }
 }
 
