@@ -1,5 +1,7 @@
 //! What a job has to do with others: the runs that it waits for, and mail about its end.
 
+use std::collections::BTreeSet;
+
 use client::Client;
 use client::failure::Failure;
 use model::job::alerts::{Alert, AlertKind, AlertTarget};
@@ -10,19 +12,6 @@ use proto::api::{GetAlertSettingsRequest, ListSlurmJobsRequest, SlurmJob};
 use super::flags::JobFlags;
 use crate::command::{Context, call, warn_always};
 use crate::rows;
-
-/// Kinds of mail that are accepted, and never sent.
-const OTHER_MAIL: [&str; 9] = [
-    "NONE",
-    "BEGIN",
-    "REQUEUE",
-    "INVALID_DEPEND",
-    "STAGE_OUT",
-    "TIME_LIMIT_90",
-    "TIME_LIMIT_80",
-    "TIME_LIMIT_50",
-    "ARRAY_TASKS",
-];
 
 /// The runs of `--dependency`. With `singleton` they include the caller's unfinished ones of this name.
 pub(super) async fn after(
@@ -139,18 +128,9 @@ pub(super) async fn alerts(
     flags: &JobFlags,
     command: &str,
 ) -> Result<Vec<Alert>, Failure> {
-    let mut kinds = std::collections::BTreeSet::new();
-    for kind in flags.mail_type.iter().flat_map(|list| list.split(',')) {
-        match kind.to_ascii_uppercase().as_str() {
-            "END" | "ALL" => kinds.extend([AlertKind::Failed, AlertKind::Succeeded]),
-            "FAIL" | "TIME_LIMIT" => kinds.extend([AlertKind::Failed]),
-            other if OTHER_MAIL.contains(&other) => {}
-            _ => {
-                return Err(Failure::new(format!(
-                    "--mail-type: `{kind}` is not one of END, FAIL, ALL and NONE"
-                )));
-            }
-        }
+    let (kinds, warnings) = mail_kinds(flags.mail_type.as_deref()).map_err(Failure::new)?;
+    for warning in &warnings {
+        warn_always(command, warning);
     }
     if kinds.is_empty() {
         return Ok(Vec::new());
@@ -180,9 +160,44 @@ pub(super) async fn alerts(
     Ok(alerts)
 }
 
+/// The alerts that `--mail-type` stands for, and a warning for each mail that is never sent.
+fn mail_kinds(list: Option<&str>) -> Result<(BTreeSet<AlertKind>, Vec<String>), String> {
+    let mut kinds = BTreeSet::new();
+    let mut warnings = Vec::new();
+    for kind in list.into_iter().flat_map(|list| list.split(',')) {
+        match kind.to_ascii_uppercase().as_str() {
+            "NONE" => {}
+            "END" | "ALL" => kinds.extend([AlertKind::Failed, AlertKind::Succeeded]),
+            "FAIL" | "TIME_LIMIT" => kinds.extend([AlertKind::Failed]),
+            "TIME_LIMIT_90" | "TIME_LIMIT_80" | "TIME_LIMIT_50" => {
+                kinds.insert(AlertKind::Failed);
+                warnings.push(format!(
+                    "--mail-type: `{kind}` sends no mail before the time limit, only when the job times out or fails"
+                ));
+            }
+            "BEGIN" | "REQUEUE" | "INVALID_DEPEND" | "STAGE_OUT" | "ARRAY_TASKS" => {
+                warnings.push(format!("--mail-type: no mail is sent for `{kind}`"));
+            }
+            _ => {
+                return Err(format!("--mail-type: `{kind}` is not one of END, FAIL, ALL and NONE"));
+            }
+        }
+    }
+    Ok((kinds, warnings))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn mail_that_is_never_sent_gets_a_warning() {
+        let (kinds, warnings) = mail_kinds(Some("time_limit_80,BEGIN,REQUEUE")).unwrap();
+        assert_eq!(kinds, BTreeSet::from([AlertKind::Failed]));
+        assert_eq!(warnings.len(), 3);
+        assert_eq!(mail_kinds(Some("ALL,NONE,TIME_LIMIT")).unwrap().1, Vec::<String>::new());
+        assert!(mail_kinds(Some("SOON")).is_err());
+    }
 
     fn parsed(list: &str) -> Result<Vec<String>, String> {
         let mut all = Vec::new();
