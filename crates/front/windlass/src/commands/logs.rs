@@ -1,6 +1,7 @@
 //! `windlass logs`: the output of a run or some of its elements, merged by time.
 
 use client::retry::Retry;
+use client::stdout::Stdout;
 use client::{Client, Target};
 use model::{Purpose, RunSelector, Selector};
 use proto::api::logs_request::Streams;
@@ -13,7 +14,7 @@ use crate::commands::filter;
 use crate::commands::queue_reporter::QueueReporter;
 use crate::failure::Failure;
 use crate::show::out;
-use crate::show::output::{Output, OutputFormat};
+use crate::show::output::{Gaps, Output, OutputFormat};
 
 /// How many runs `--all-runs` reads.
 const RUNS_MAX: usize = 1_000;
@@ -128,6 +129,9 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         output.add_timestamps();
     }
 
+    // A gap may lie in what `-n` or `--since` leaves out anyway.
+    let wants_all = Stdout::current() != Stdout::Log && args.tail.is_none() && args.since.is_none();
+
     client.discover_other_nodes();
     let selector = read_id(&mut client, &request.id).await?;
     let name = match &selector.run {
@@ -148,7 +152,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
             let request = LogsRequest { id, ..request.clone() };
             show_family(&mut client, request, &mut output, has_children, &what).await?;
         }
-        return exit_code(&output);
+        return exit_code(output.gaps(), wants_all);
     }
 
     request.id = client.resolve_id(&request.id, Purpose::Look).await?;
@@ -166,7 +170,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     }
 
     show_family(&mut client, request, &mut output, has_children, &what).await?;
-    exit_code(&output)
+    exit_code(output.gaps(), wants_all)
 }
 
 /// Parses an id. Only the node knows whether `staging/load` is a job in a namespace or a task of a job.
@@ -178,11 +182,16 @@ async fn read_id(client: &mut Client, id: &str) -> Result<Selector, Failure> {
     Ok(if client::check_id(&resolved)?.task.is_none() { in_namespace } else { selector })
 }
 
-/// Output that was dropped or deleted only has its note, since nothing can bring it back.
-fn exit_code(output: &Output) -> Result<u8, Failure> {
-    if output.gaps().is_node_absent {
+/// Output that nothing can bring back only has its note, unless all of it is wanted as data.
+fn exit_code(gaps: Gaps, wants_all: bool) -> Result<u8, Failure> {
+    if gaps.is_node_absent {
         return Err(Failure::new("some output is missing, because its node cannot be reached")
             .hint("the notes above name the node; its output can be read when it is back, unless it was removed"));
+    }
+    if gaps.is_certain && wants_all {
+        return Err(Failure::new("the output is incomplete").hint(
+            "the notes in the output say why; `run --output FILE` keeps output of any size",
+        ));
     }
     Ok(0)
 }
@@ -383,6 +392,14 @@ mod tests {
         let found = args.request().map_err(|failure| failure.exit);
         let found = found.as_ref().map(|request| (request.id.as_str(), request.streams()));
         assert_eq!(found, expected.as_ref().copied(), "{line:?}");
+    }
+
+    #[test]
+    fn a_gap_is_an_error_in_data() {
+        let gaps = Gaps { is_certain: true, is_node_absent: false };
+        assert!(exit_code(gaps, true).is_err());
+        assert!(exit_code(gaps, false).is_ok());
+        assert!(exit_code(Gaps::default(), true).is_ok());
     }
 
     #[test]

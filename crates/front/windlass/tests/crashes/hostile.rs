@@ -112,6 +112,7 @@ fn only_the_end_of_a_gibibyte_is_kept_with_a_message() {
     assert!(logs.0.stdout.len() > 80 << 20 && logs.0.stdout.len() < KEPT_MAX);
     let stderr = String::from_utf8_lossy(&logs.0.stderr).into_owned();
     assert!(stderr.contains("of output dropped here"), "{stderr}");
+    assert_eq!(logs.0.status.code(), Some(1), "{stderr}");
     let kept = size(&scene.victim.home.path().join("data/output"));
     assert!(kept < KEPT_MAX as u64, "{kept} bytes are on disk");
     scene.end();
