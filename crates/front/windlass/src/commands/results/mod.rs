@@ -5,7 +5,7 @@ mod print;
 use client::{Client, Target};
 use json::sheet::{NoSuchColumn, Row, Sheet};
 use model::{Purpose, TaskState};
-use proto::api::ListElementsRequest;
+use proto::api::{GetRunRequest, ListElementsRequest};
 
 use super::filter;
 use crate::failure::Failure;
@@ -71,11 +71,20 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     if sheet.has_more_fields {
         out::note("there are too many different fields for a table; `--json` has them all");
     } else if !sheet.has_results && sheet.rows.iter().any(|row| row.state == TaskState::Succeeded) {
-        out::note(
-            "no element has a result; one writes it to the file `$WINDLASS_RESULT`, as JSON for columns",
-        );
+        out::note(if is_hidden(&mut client, &args.id).await {
+            "only the owner of this run sees its results"
+        } else {
+            "no element has a result; one writes it to the file `$WINDLASS_RESULT`, as JSON for columns"
+        });
     }
     Ok(0)
+}
+
+/// Whether the run is a colleague's, whose details the caller may not see.
+async fn is_hidden(client: &mut Client, id: &str) -> bool {
+    let Ok(id) = client.resolve_id(id, Purpose::Look).await else { return false };
+    let answer = client.rpc.get_run(GetRunRequest { id, limit: 1, ..Default::default() }).await;
+    answer.is_ok_and(|answer| answer.into_inner().run.is_some_and(|run| run.details_hidden))
 }
 
 fn no_such_column(sheet: &Sheet, column: &str) -> Failure {
