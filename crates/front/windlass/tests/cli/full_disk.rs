@@ -46,7 +46,8 @@ fn run(node: &Node, args: &[&str]) -> String {
 /// The output of a run, and the messages of `logs` on stderr.
 fn logs(node: &Node, id: &str) -> (Vec<u8>, String) {
     let shown = node.windlass(&["logs", "--raw", id]);
-    assert!(shown.0.status.success(), "{shown}");
+    let is_incomplete = testkit::text(&shown.0.stderr).contains("the output is incomplete");
+    assert_eq!(shown.0.status.code(), Some(is_incomplete.into()), "{shown}");
     (shown.0.stdout, String::from_utf8(shown.0.stderr).unwrap())
 }
 

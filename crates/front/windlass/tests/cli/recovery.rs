@@ -100,6 +100,7 @@ fn a_restored_cluster_continues_from_the_snapshot() {
     let ended = 60 - ran.len();
     assert!(ended > 8 && before.len() >= ended, "{ended} of {} had ended", before.len());
     assert_eq!(succeeded(&again, "2"), 60);
+    refused(&again.windlass(&["logs", "2"]), &["ended before the restored snapshot"]);
 
     assert_eq!(done(again.windlass(&keyed)), "3\n", "the key is known");
     again.until(&["status", "--json", "3"], |run| run["run"]["counts"]["running"] == 1);

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use history::{AttemptFact, ElementRecord, History, StateSet};
-use model::{Actor, Attempt, Element, Ending, NodeId, RangeSet, TaskPosition};
+use model::{Actor, Attempt, Element, Ending, NodeId, RangeSet, TaskPosition, TaskState};
 use query::{Resolved, View};
 
 use crate::{EndedAttempt, OutputIndex};
@@ -67,6 +67,27 @@ pub(super) fn ended(resolved: &Resolved, history: &History, own: NodeId) -> Ende
         }
     }
     found
+}
+
+/// The first selected element that had succeeded before the snapshot from which the cluster was
+/// restored. Nothing is known of the output of such elements.
+pub(super) fn first_restored(resolved: &Resolved, history: &History) -> Option<Element> {
+    let run = resolved.run;
+    resolved.tasks.iter().find_map(|(task, ordinals)| {
+        let mut records = history.elements(run, *task, ordinals, StateSet::FINAL);
+        let found = records.find(|record| {
+            let (state, because) = match record {
+                ElementRecord::Attempt(fact) => (fact.state, fact.because.as_ref()),
+                ElementRecord::Ended(_, end) => (Some(end.state), Some(&end.because)),
+                ElementRecord::Damaged(_) => return false,
+            };
+            state == Some(TaskState::Succeeded)
+                && because.is_some_and(|because| because.actor == Actor::Restore)
+        })?;
+        let ordinal = found.first().max(*ordinals.ranges_from(found.first()).next()?.start());
+        let index = resolved.spec.tasks[*task as usize].indices().index(ordinal);
+        Some(Element { run, task: *task, index })
+    })
 }
 
 /// What a read needs to know of a finished attempt; `None` if it has no output.

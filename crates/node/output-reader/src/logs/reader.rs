@@ -142,6 +142,7 @@ impl Reader {
         let mut changes = self.context.watchers.subscribe(self.resolved.run);
         let view = self.view();
         let had_ended = self.has_ended(&view).await?;
+        self.mark_restored(&view).await?;
         let guard = self.context.sources.local.live.keep(self.resolved.run);
         let ended = self.ended().await;
         self.start_reads(&view, ended, !had_ended);
@@ -155,6 +156,22 @@ impl Reader {
             self.finish().await?
         }
         self.read_missing().await
+    }
+
+    /// Shows one mark for all elements of which a restore has kept no attempt.
+    async fn mark_restored(&mut self, view: &View) -> Result<(), ReaderGone> {
+        let is_restored = view.state.cluster().is_some_and(|cluster| cluster.incarnation > 1);
+        if !is_restored || self.options.start != Start::Beginning {
+            return Ok(());
+        }
+        let resolved = &self.resolved;
+        let history = &self.context.history;
+        let first = history.read_selected(resolved, |all| locations::first_restored(resolved, all));
+        let Some(element) = first.await else { return Ok(()) };
+        let words = "[windlass: the output of elements that had ended before the restored snapshot is missing: their nodes are gone]";
+        let mut mark = Chunk::mark(Attempt { element, number: 1 }, 0, words);
+        mark.gap.is_node_absent = true;
+        self.send(mark).await
     }
 
     /// Starts to read finished attempts and, with `with_live`, the attempts that are still active.

@@ -116,7 +116,7 @@ pub(crate) fn the_output_of_a_node_that_is_gone_is_read_back() {
     assert!(body.contains("123456") && !body.contains("[windlass"), "{body:.300}");
 
     fs::remove_file(&objects(&harness, &ended)[0]).unwrap();
-    let (stdout, stderr) = logs(&harness, &a, &[&ended]);
+    let (stdout, stderr) = partial_logs(&[&ended]);
     assert!(stdout.ends_with("500000\n") && numbers(500_000).ends_with(&stdout));
     assert!(stderr.contains("missing here: its forwarded copy lacks it"), "{stderr}");
     fs::remove_dir_all(harness.path("archive")).unwrap();

@@ -52,8 +52,10 @@ fn a_million_lines_arrive_while_minio_is_stopped_and_killed() {
     }
     assert!(logs(&harness, &a, &[&run]) == (numbers(1_000_000), String::new()));
     server.end(Signal::KILL);
-    let (stdout, stderr) = logs(&harness, &a, &[&run]);
-    assert!(stdout.is_empty() && stderr.contains("cannot connect"), "{stderr}");
+    let shown = harness.ask(&a, &["logs", &run]);
+    let stderr = testkit::text(&shown.stderr);
+    assert_eq!(shown.status.code(), Some(1), "{stderr}");
+    assert!(shown.stdout.is_empty() && stderr.contains("cannot connect"), "{stderr}");
 }
 
 #[test]
