@@ -170,6 +170,20 @@ pub(crate) fn job_failed(
     }
 }
 
+/// Passes on that an alert of a job names one that does not exist. The job's own successes are no recovery from that.
+pub(super) fn job_is_missing(
+    state: &mut State,
+    context: &Context,
+    definition: &JobDefinition,
+    outline: String,
+) {
+    if !definition.skips_default_receivers {
+        let kind = AlertKind::Failed.to_string();
+        let message = Webhook { kind, summary: outline, ..Webhook::default() };
+        send(state, context, definition, message, 0);
+    }
+}
+
 /// Passes on a registered job's alert about a failure when its delivery fails for the first time.
 pub(crate) fn delivery_failed(state: &mut State, context: &Context, webhook: &Webhook) {
     let is_bad_news =

@@ -10,7 +10,7 @@ use model::{
 };
 use proto::record::Webhook;
 
-use super::with_authors_rights;
+use super::{default_receivers, with_authors_rights};
 use crate::access;
 use crate::context::Context;
 use crate::event::{Event, JobChange};
@@ -219,7 +219,58 @@ impl Outgoing<'_> {
             let why = Cause::new(Actor::Schedule, why);
             context.events.push(Event::job(&id, JobChange::AlertUndelivered, &why));
         }
+        if let (Err(error), AlertTarget::Job(id)) = (&sent, target)
+            && context.level >= level::JOB_HEALTH
+            && !repeats_refusal(state)
+        {
+            self.tell_of_refusal(state, context, id, error);
+        }
         sent
+    }
+
+    /// Sends the `failed` messages of both jobs when one could not start the other. It starts no job, which might be
+    /// refused in turn.
+    fn tell_of_refusal(&self, state: &mut State, context: &mut Context, id: &JobId, error: &str) {
+        let owner = &self.author.owner;
+        let find = |id: &JobId| {
+            let version = state.jobs.get(id).filter(|job| *job.owner == **owner)?.current();
+            Some((version.definition(), version.alert_author(owner)))
+        };
+        let refused = find(id);
+        let cause = id_of(self.job).as_ref().and_then(find);
+
+        let of_run = self.job.alerts.iter().map(|alert| (alert, self.author));
+        let of_jobs = cause.iter().chain(&refused).flat_map(|(definition, author)| {
+            definition.alerts().map(move |(_, alert)| (alert, author))
+        });
+        let receivers: BTreeMap<_, _> = of_run
+            .chain(of_jobs)
+            .filter(|(alert, _)| alert.is_message_for(AlertKind::Failed))
+            .map(|(alert, author)| (alert.target.receiver(), (&alert.target, author)))
+            .collect();
+
+        let Webhook { job, kind, tick_ms, .. } = self.message;
+        let of_job = if job.is_empty() { String::new() } else { format!(" of `{job}`") };
+        let outline = format!("the alert `{kind}`{of_job} could not start `{id}`");
+        let message = Webhook {
+            job: if refused.is_some() { id.to_string() } else { job.clone() },
+            kind: AlertKind::Failed.to_string(),
+            raised_ms: context.now_ms,
+            tick_ms: *tick_ms,
+            summary: format!("{outline}: {error}"),
+            owner: self.job.owner.clone(),
+            ..Webhook::default()
+        };
+        for &(target, author) in receivers.values() {
+            let outgoing = Outgoing { message: &message, author, ..*self };
+            let _ = outgoing.send(state, context, target);
+        }
+
+        if let Some((definition, _)) = &refused {
+            default_receivers::job_failed(state, context, definition, outline);
+        } else if let Some((definition, _)) = cause.as_ref().filter(|_| receivers.is_empty()) {
+            default_receivers::job_is_missing(state, context, definition, outline);
+        }
     }
 
     /// Starts the job that an alert names. Its run belongs to no schedule, so only that job's alerts can start more.
@@ -297,6 +348,16 @@ impl Outgoing<'_> {
             None => Ok(()),
         }
     }
+}
+
+/// Whether the alert that has just ended follows one from the same job to the same receiver that has failed too.
+fn repeats_refusal(state: &State) -> bool {
+    let ended = state.alerts.ended().rev();
+    let mut ended = ended.filter_map(|one| Some((&one.receiver, one.alert.as_ref()?)));
+    let Some((receiver, latest)) = ended.next() else { return false };
+    ended
+        .find(|(other, earlier)| *other == receiver && earlier.job == latest.job)
+        .is_some_and(|(_, earlier)| !earlier.error.is_empty())
 }
 
 /// Tells the tasks what the alert is about.

@@ -123,12 +123,27 @@ impl Scheduler<'_> {
             }
             Err(why) => {
                 if pending.trigger == Trigger::Backfill && self.context.level >= level::REPAIRS {
+                    self.alert_refused_backfill(pending, &why);
                     self.schedule.note_failure(pending, None);
                     self.set_result(pending, TickResult::Failed);
                 }
                 self.record(pending, TickOutcome::Refused, None, &why)
             }
         }
+    }
+
+    /// Raises `failed` for the first of the ticks of a backfill that are refused in a row.
+    fn alert_refused_backfill(&mut self, pending: PendingTick, why: &str) {
+        let latest = self.schedule.unrepaired().next_back();
+        let is_told = self.schedule.is_alerting && latest.is_some_and(|one| one.run.is_none());
+        if is_told || self.context.level < level::JOB_HEALTH {
+            return;
+        }
+        let tick = instant::rfc3339_seconds(pending.tick.at_ms);
+        let outline =
+            format!("a backfill could not start its runs, beginning with the tick of {tick}");
+        self.raise(AlertKind::Failed, pending.tick, None, format!("{outline}: {why}"));
+        self.tell_default_receivers(AlertKind::Failed, pending.tick, None, outline);
     }
 
     /// The job for a tick, or why it cannot run.

@@ -84,7 +84,7 @@ fn a_default_receiver_hears_of_failures_missed_ticks_deadlines_and_recoveries() 
 
 #[test]
 fn it_gets_only_the_kinds_that_the_job_sends_to_nobody() {
-    let cleans_up = Alert::new(Failed, AlertTarget::Job("absent".parse().unwrap()));
+    let cleans_up = Alert::new(Failed, AlertTarget::Job("cleanup".parse().unwrap()));
     for (own, expected) in [
         (to(Failed, "ann"), "ann failed 1"),
         (to(Failed, "ops"), "ops failed 1"),
@@ -92,6 +92,7 @@ fn it_gets_only_the_kinds_that_the_job_sends_to_nobody() {
         (cleans_up, "ops failed 1"),
     ] {
         let mut world = with_default(&nightly(|schedule| schedule.alerts = vec![own]));
+        world.accept(apply(&job("cleanup")));
         run_tick(&mut world, FAILURE);
         assert_eq!(waiting(&world), [expected]);
     }
@@ -284,4 +285,34 @@ fn it_hears_of_each_approval_that_neither_a_person_nor_the_job_knows_of() {
     execute(&mut world.state, apply(&definition));
     tick(&mut world, 3);
     assert_eq!(waiting(&world), ["ops approval 1", "ops approval 2", "ann approval 4"]);
+}
+
+/// The job `nightly`, whose ticks start `next`.
+fn chained() -> JobDefinition {
+    let next = Alert::new(AlertKind::Succeeded, AlertTarget::Job("next".parse().unwrap()));
+    nightly(|schedule| schedule.alerts = vec![next])
+}
+
+#[test]
+fn a_chained_job_that_is_refused_is_told_of_once() {
+    let mut world = with_default(&chained());
+    run_tick(&mut world, SUCCESS);
+    run_tick(&mut world, SUCCESS);
+    assert_eq!(waiting(&world), ["ops failed 0"]);
+
+    world.accept(apply(&job("next")));
+    run_tick(&mut world, SUCCESS);
+    let mut next = job("next");
+    next.params = vec![model::definition::ParamSpec {
+        name: "required".into(),
+        kind: model::definition::ParamType::String,
+        default: None,
+        choices: Vec::new(),
+        description: String::new(),
+    }];
+    world.accept(apply(&next));
+    run_tick(&mut world, SUCCESS);
+    run_tick(&mut world, SUCCESS);
+    let about = Vec::from_iter(world.state.webhooks().after(0).map(|one| one.job.clone()));
+    assert_eq!(about, ["nightly", "next"]);
 }

@@ -124,7 +124,7 @@ fn without_the_token_of_its_author_a_job_is_paused_until_it_is_applied_again() {
         world.end(1, SUCCESS);
         world.tick([3]);
         assert_eq!(world.decided(), [(1, Ran), (2, Refused)]);
-        assert_eq!(world.raised(), [(3, AlertKind::Missed)]);
+        assert_eq!(world.raised(), [(2, AlertKind::Failed), (3, AlertKind::Missed)]);
         for request in [set_paused(false), run_now(4, true), backfill([1])] {
             assert!(matches!(world.refuse(request), Refusal::AuthorRevoked { .. }));
         }
@@ -174,4 +174,13 @@ fn ticks_before_a_restore_are_unknown_and_do_not_run() {
     assert_eq!((world.ledger[0].count, world.ledger[0].last_ms), (9, 9_000));
     assert_eq!((world.decided(), world.live_runs()), (vec![(1, Restore)], vec![]));
     assert!(world.alerts[0].summary.contains("may not have run"), "{:?}", world.alerts);
+}
+
+#[test]
+fn a_backfill_whose_ticks_are_refused_raises_one_alert() {
+    let mut world = with_tokens();
+    world.accept(backfill(1..=4));
+    world.accept(revoke_token(0));
+    world.end(1, SUCCESS);
+    assert_eq!(world.raised(), [(2, AlertKind::Failed)]);
 }
