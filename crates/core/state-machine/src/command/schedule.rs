@@ -200,7 +200,9 @@ pub(crate) fn backfill(
 
     let level = context.level;
     let param_count = if level >= level::TICK_STATES { params.len() as u32 } else { 0 };
-    let queued = |tick| PendingTick { param_count, ..pending(tick, Trigger::Backfill, level) };
+    let starts_jobs = backfill.starts_jobs && level >= level::ALERTS_OF_DAYS;
+    let queued =
+        |tick| PendingTick { param_count, starts_jobs, ..pending(tick, Trigger::Backfill, level) };
     let ticks = backfill.ticks.iter().map(queued);
     let parallel = if context.level >= level::ALERTS { backfill.parallel } else { 0 };
     Scheduler::with(state, context, &id, position, |scheduler| {

@@ -92,6 +92,8 @@ pub struct PendingTick {
     pub waits_since_ms: u64,
     /// How many parameters its backfill sets. This outlasts its run in history.
     pub param_count: u32,
+    /// Whether its backfill asks for the jobs that follow its success.
+    pub starts_jobs: bool,
 }
 
 /// A tick whose run has failed.
@@ -114,6 +116,7 @@ impl PendingTick {
             neighbors: Neighbors::default(),
             waits_since_ms: 0,
             param_count: 0,
+            starts_jobs: false,
         }
     }
 

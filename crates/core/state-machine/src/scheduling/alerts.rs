@@ -65,10 +65,10 @@ impl Scheduler<'_> {
 
     /// Starts the jobs that follow the success of a tick, if this rerun or backfill has brought that about.
     /// The run starts those itself that are among its own alerts.
-    pub(super) fn start_jobs_if_repaired(&mut self, run: RunId, last: &Run, source: &Source) {
+    pub(super) fn start_jobs_if_succeeded(&mut self, run: RunId, last: &Run, source: &Source) {
         let result = self.result_of_tick(source.tick_ms);
-        let is_repaired = matches!(result, Some(TickResult::Succeeded | TickResult::Stale));
-        if !is_repaired || self.context.level < level::ALERTS_OF_DAYS {
+        let has_succeeded = matches!(result, Some(TickResult::Succeeded | TickResult::Stale));
+        if !has_succeeded || self.context.level < level::ALERTS_OF_DAYS {
             return;
         }
 

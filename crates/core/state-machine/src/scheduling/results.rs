@@ -108,9 +108,11 @@ fn tell_schedule(state: &mut State, context: &mut Context, run: RunId, last: &Ru
     position.is_some_and(|position| {
         Scheduler::with(state, context, &id, position, |scheduler| {
             let needed_repair = scheduler.needs_repair(source.tick_ms);
+            let active = &scheduler.schedule.active;
+            let is_asked_for = active.iter().any(|(of, pending)| *of == run && pending.starts_jobs);
             let is_tick = scheduler.run_ended(run, last);
-            if needed_repair && !is_tick {
-                scheduler.start_jobs_if_repaired(run, last, source);
+            if (needed_repair || is_asked_for) && !is_tick {
+                scheduler.start_jobs_if_succeeded(run, last, source);
             }
             is_tick
         })

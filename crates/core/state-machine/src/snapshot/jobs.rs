@@ -100,6 +100,7 @@ fn schedule_item(job: &JobId, schedule: &Schedule) -> SnapshotSchedule {
         next_ms: pending.neighbors.next_ms,
         waits_since_ms: pending.waits_since_ms,
         param_count: pending.param_count,
+        starts_jobs: pending.starts_jobs,
         period_start_ms: pending.period.start_ms,
         period_end_ms: pending.period.end_ms,
         run: run.0,
@@ -254,6 +255,7 @@ fn pending_tick(tick: &SnapshotTick) -> Result<PendingTick, &'static str> {
         neighbors: Neighbors { previous_ms: tick.previous_ms, next_ms: tick.next_ms },
         waits_since_ms: tick.waits_since_ms,
         param_count: tick.param_count,
+        starts_jobs: tick.starts_jobs,
         period: Period { start_ms: tick.period_start_ms, end_ms: tick.period_end_ms },
     })
 }

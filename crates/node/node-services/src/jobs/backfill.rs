@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use history::{History, TickFilter};
+use model::definition::{AlertKind, AlertTarget};
 use model::{Cause, Hinted, Moment, Refused, RunId, ScheduleId, TickOutcome, Trigger, instant};
 use node_cluster::commit::unexpected;
 use proto::job::Variable;
@@ -50,6 +51,16 @@ pub struct BackfillPlan {
     pub downstream: Vec<Downstream>,
     /// What the caller may not expect.
     pub warnings: Vec<String>,
+}
+
+/// How the ticks of a backfill run.
+pub struct BackfillOptions {
+    /// How many at once; 0 for one.
+    pub parallel: u32,
+    /// These replace parameters of the schedule.
+    pub params: Vec<Variable>,
+    /// Whether each success starts the jobs of `on.succeeded`.
+    pub starts_jobs: bool,
 }
 
 /// What a cancel has dropped.
@@ -130,6 +141,10 @@ impl Schedules<'_> {
             if is_awaited && selection.succeeded > 0 && !has_downstream {
                 warnings.push("the ticks that have run on these will be stale; `--downstream` repeats them too".to_owned());
             }
+            let only_repairs = (wanted.missed || wanted.failed) && !wanted.unfinished;
+            if !has_downstream && !only_repairs && !selection.ticks.is_empty() {
+                warnings.extend(chain_warnings(found, position));
+            }
             Ok(BackfillPlan { selection, messages, downstream, warnings })
         };
         self.history.read(plan).await
@@ -180,12 +195,12 @@ impl Schedules<'_> {
         found: &FoundJob,
         position: usize,
         ticks: Vec<DueTick>,
-        parallel: u32,
-        params: Vec<Variable>,
+        options: BackfillOptions,
         because: Cause,
     ) -> Result<(), Refused> {
+        let BackfillOptions { parallel, params, starts_jobs } = options;
         let command = self.backfill_command(found, position, because);
-        let command = record::BackfillSchedule { ticks, parallel, params, ..command };
+        let command = record::BackfillSchedule { ticks, parallel, params, starts_jobs, ..command };
         match self.committer.commit(Kind::BackfillSchedule(command)).await? {
             Answer::Backfilled { .. } => Ok(()),
             other => Err(unexpected(other)),
@@ -265,6 +280,22 @@ fn marked_warning(label: &str, selection: &Selection) -> Option<String> {
     Some(format!(
         "`{label}` leaves out {ticks} marked as done; a backfill of only marked ticks runs them"
     ))
+}
+
+/// Names the jobs that follow the success of a tick, but not that of every run.
+fn chain_warnings(found: &FoundJob, position: usize) -> Vec<String> {
+    let of_all_runs = &found.definition.job.alerts;
+    let mut warnings = Vec::new();
+    for alert in &found.definition.schedules[position].alerts {
+        if let (AlertKind::Succeeded, AlertTarget::Job(id)) = (alert.on, &alert.target)
+            && !of_all_runs.iter().any(|own| own.on == alert.on && own.target == alert.target)
+        {
+            warnings.push(format!(
+                "`{id}` is left out, except for ticks that have failed or were missed; `--downstream` starts it for each"
+            ));
+        }
+    }
+    warnings
 }
 
 /// Names the owner's backfills that go on directly downstream of a job.

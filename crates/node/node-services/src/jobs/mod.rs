@@ -25,7 +25,7 @@ use system::blocking::in_place;
 use system::now_ms;
 use timetable::Zones;
 
-pub use backfill::{BackfillPlan, BackfillScope, CanceledBackfill};
+pub use backfill::{BackfillOptions, BackfillPlan, BackfillScope, CanceledBackfill};
 use moves::Moves;
 pub(crate) use schedules::Schedules;
 

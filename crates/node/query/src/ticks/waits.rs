@@ -94,6 +94,7 @@ impl Ticks<'_> {
             neighbors,
             waits_since_ms: 0,
             param_count: 0,
+            starts_jobs: false,
         };
         let windows = self.messages(&[tick]).pop()?.windows;
         let gate = gate(self.view, self.found, self.position).with_windows(tick.at_ms, windows);

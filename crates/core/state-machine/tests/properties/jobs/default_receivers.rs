@@ -316,3 +316,19 @@ fn a_chained_job_that_is_refused_is_told_of_once() {
     let about = Vec::from_iter(world.state.webhooks().after(0).map(|one| one.job.clone()));
     assert_eq!(about, ["nightly", "next"]);
 }
+
+#[test]
+fn a_backfill_starts_chained_jobs_if_it_asks_for_them() {
+    for (starts_jobs, expected) in [(false, &[][..]), (true, &[4][..])] {
+        let mut world = World::with_job(&chained());
+        world.accept(apply(&job("next")));
+        run_tick(&mut world, SUCCESS);
+        world.end(2, SUCCESS);
+
+        let Kind::BackfillSchedule(repeat) = backfill([1]) else { unreachable!() };
+        world.accept(Kind::BackfillSchedule(record::BackfillSchedule { starts_jobs, ..repeat }));
+        assert_eq!(rendered(&restored(&world.state, 100)), rendered(&world.state));
+        world.end(3, SUCCESS);
+        assert_eq!(world.live_runs(), expected);
+    }
+}

@@ -2,7 +2,7 @@
 
 use model::{Cause, Hinted, JobId};
 use node_services::Refused;
-use node_services::jobs::{BackfillPlan, BackfillScope, CanceledBackfill};
+use node_services::jobs::{BackfillOptions, BackfillPlan, BackfillScope, CanceledBackfill};
 use node_services::query::jobs::FoundJob;
 use node_services::query::ticks::{Downstream, Selection, Wanted};
 use proto::api::{BackfillScheduleRequest, BackfillScheduleResponse, DownstreamBackfill};
@@ -66,10 +66,12 @@ impl Service {
 
         // These ticks are queued first, so that the others wait for their new runs.
         if !plan.messages.is_empty() {
-            let params = request.params;
-            schedules
-                .backfill(&found, position, plan.messages, parallel, params, because.clone())
-                .await?;
+            let options = BackfillOptions {
+                parallel,
+                params: request.params,
+                starts_jobs: request.downstream,
+            };
+            schedules.backfill(&found, position, plan.messages, options, because.clone()).await?;
         }
         self.queue_downstream(caller, plan.downstream, parallel, &because).await?;
         Ok(answer)
@@ -88,14 +90,8 @@ impl Service {
             if messages.is_empty() {
                 continue;
             }
-            let queued = schedules.backfill(
-                &found,
-                position,
-                messages,
-                parallel,
-                Vec::new(),
-                because.clone(),
-            );
+            let options = BackfillOptions { parallel, params: Vec::new(), starts_jobs: true };
+            let queued = schedules.backfill(&found, position, messages, options, because.clone());
             if let Err(refused) = queued.await {
                 // As a conflict it keeps clients from repeating the part that is queued.
                 let label = found.label(position);

@@ -50,7 +50,7 @@ pub(super) struct Args {
     /// Only ticks that have not succeeded, are stale, or never ran
     #[arg(long)]
     unfinished: bool,
-    /// Also run the ticks, of any job, that wait for these
+    /// Also run the ticks that wait for these, and chained jobs
     #[arg(long)]
     downstream: bool,
     /// Give a parameter another value; it may contain `${schedule.tick}`
