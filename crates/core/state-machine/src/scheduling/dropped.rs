@@ -5,7 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use model::{JobId, TickOutcome, Trigger};
+use model::definition::AlertKind;
+use model::{JobId, Moment, TickOutcome, TickResult, Trigger, instant, level};
 use proto::peer::DroppedTicks;
 
 use super::Scheduler;
@@ -104,8 +105,40 @@ impl Scheduler<'_> {
         part.offsets_s.push(pending.tick.offset_s);
     }
 
+    /// Tells of the backfill that a restore is about to drop. Its repeats become stale, so that a repair finds them.
+    pub(super) fn note_lost_backfill(&mut self) {
+        if self.context.level < level::PERIODS {
+            return;
+        }
+        let mut lost = Vec::from_iter(self.schedule.backfill.iter().copied());
+        lost.sort_by_key(|pending| pending.tick.at_ms);
+        for pending in &lost {
+            let earlier = self.schedule.tick_states().results.result(pending.tick.at_ms);
+            if matches!(earlier, Some(TickResult::Succeeded | TickResult::Settled))
+                && !self.is_manual(*pending)
+            {
+                self.set_result(*pending, TickResult::Stale);
+            }
+        }
+        if let Some((first, last)) = lost.first().zip(lost.last()) {
+            let what = "a restore has dropped the rest of a backfill";
+            self.ask_for_backfill(what, first.tick, last.tick.at_ms);
+        }
+    }
+
+    /// Raises `missed` with the command that runs a range of ticks.
+    pub(super) fn ask_for_backfill(&mut self, what: &str, first: Moment, last_ms: u64) {
+        let [from, to] = [first.at_ms, last_ms].map(instant::rfc3339_seconds);
+        let outline = format!(
+            "{what}; `windlass schedule backfill {} --from {from} --to {to}` runs those ticks",
+            self.label()
+        );
+        self.raise(AlertKind::Missed, first, None, outline.clone());
+        self.tell_default_receivers(AlertKind::Missed, first, None, outline);
+    }
+
     /// The schedule as users write it.
-    fn label(&self) -> String {
+    pub(super) fn label(&self) -> String {
         let job = self.state.jobs.get(&self.id.job).expect("its schedule is being changed");
         job.schedule_label(&self.id)
     }

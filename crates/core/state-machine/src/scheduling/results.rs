@@ -273,6 +273,7 @@ pub(crate) fn mark_restored(state: &mut State, context: &mut Context) {
 
 impl Scheduler<'_> {
     fn give_up_waiting(&mut self) {
+        self.note_lost_backfill();
         let waiting = self.schedule.take_waiting();
         for pending in waiting.into_iter().chain(self.schedule.backfill.take()) {
             self.record(pending, TickOutcome::Restore, None, "");

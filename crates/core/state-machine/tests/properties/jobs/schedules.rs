@@ -184,3 +184,18 @@ fn a_backfill_whose_ticks_are_refused_raises_one_alert() {
     world.end(1, SUCCESS);
     assert_eq!(world.raised(), [(2, AlertKind::Failed)]);
 }
+
+#[test]
+fn a_backfill_that_a_restore_drops_is_told_of_and_its_repeats_are_stale() {
+    let mut world = World::with_job(&nightly(|_| ()));
+    for second in 1..=3 {
+        world.tick([second]);
+        world.end(second, SUCCESS);
+    }
+    world.accept(backfill(1..=3));
+    world.accept(recover(&world.state, 0, 1));
+    let range = "--from 1970-01-01T00:00:02Z --to 1970-01-01T00:00:03Z";
+    assert!(world.alerts[0].summary.contains(range), "{:?}", world.alerts);
+    let result = world.schedule().tick_states().results.result(3_000);
+    assert_eq!(result, Some(model::TickResult::Stale));
+}
