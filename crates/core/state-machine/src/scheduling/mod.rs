@@ -48,7 +48,7 @@ pub(crate) use restate::{check_restated, restate};
 pub(crate) use results::{
     follow_rights, mark_restored, pause_unauthorized, rerun_created, settle_all, tell_output,
 };
-pub(crate) use rewind::{note_wall_clock, reopen, rewind};
+pub(crate) use rewind::{note_wall_clock, outdate_early_ticks, reopen, rewind};
 pub(crate) use stale::outdate;
 
 /// Changes one schedule.

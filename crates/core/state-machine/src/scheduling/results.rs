@@ -505,7 +505,7 @@ impl Scheduler<'_> {
     }
 
     /// A tick with the offset of its zone, or else with that of the latest tick.
-    fn moment(&self, at_ms: u64) -> Moment {
+    pub(super) fn moment(&self, at_ms: u64) -> Moment {
         let Schedule { active, failed, last, .. } = &self.schedule;
         let started =
             active.iter().map(|(_, pending)| pending).chain(failed.iter().map(|one| &one.of));

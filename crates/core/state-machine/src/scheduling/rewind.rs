@@ -1,6 +1,6 @@
 //! Lets schedules go on after the leader's clock has gone back, without running a tick twice.
 
-use model::{JobId, level};
+use model::{JobId, TickResult, level};
 use proto::record::ReopenTicks;
 
 use super::Scheduler;
@@ -24,6 +24,31 @@ pub(crate) fn rewind(state: &mut State, context: &mut Context, to_ms: u64) -> An
     }
     state.cluster_time.ticked_until_ms = to_ms;
     Answer::Done
+}
+
+/// Makes the ticks stale that have run ahead of their time, and tells of them. It takes an admin's word that
+/// `to_ms` is right: after a mere rewind, it may be the new time that is wrong.
+pub(crate) fn outdate_early_ticks(state: &mut State, context: &mut Context, to_ms: u64) {
+    if context.level < level::PERIODS {
+        return;
+    }
+    let from_ms = to_ms.saturating_add(AGREEMENT_MS);
+    for (id, job) in state.jobs.clone().iter() {
+        for (position, schedule) in job.schedules.iter().enumerate() {
+            let states = schedule.tick_states();
+            let ended = states.results.within(from_ms..=u64::MAX);
+            let ended = ended
+                .filter(|span| matches!(span.result, TickResult::Succeeded | TickResult::Settled));
+            let live = states.runs.iter().filter(|live| !live.is_manual && live.tick_ms >= from_ms);
+            let ranges = ended.map(|span| (span.first_ms, span.last_ms));
+            let ranges = ranges.chain(live.map(|live| (live.tick_ms, live.tick_ms)));
+            if let Some((first_ms, last_ms)) = ranges.reduce(|a, b| (a.0.min(b.0), a.1.max(b.1))) {
+                Scheduler::with(state, context, id, position, |of| {
+                    of.outdate_early(first_ms, last_ms)
+                });
+            }
+        }
+    }
 }
 
 /// Takes note of ticks that an earlier version has recorded as missed. The leader's next rewind
@@ -64,6 +89,18 @@ pub(crate) fn note_wall_clock(state: &mut State, context: &Context, wall_ms: u64
 }
 
 impl Scheduler<'_> {
+    fn outdate_early(&mut self, first_ms: u64, last_ms: u64) {
+        if let Some(states) = &mut self.schedule.states {
+            states.results.make_stale(first_ms..=last_ms);
+            for live in &mut states.runs {
+                live.is_stale |= !live.is_manual && live.tick_ms >= first_ms;
+            }
+        }
+        let what =
+            "ticks have run early under a wrong clock, and need a repeat once their time has come";
+        self.ask_for_backfill(what, self.moment(first_ms), last_ms);
+    }
+
     fn rewind(&mut self, to_ms: u64) {
         let now_ms = self.context.now_ms;
         // Only a shift back leaves the time of a restore in the future.

@@ -43,6 +43,7 @@ pub(crate) fn apply(state: &mut State, context: &mut Context, command: &ShiftTim
         shift_tokens(state, shift);
         state.alerts.shift_back(shift);
         scheduling::rewind(state, context, to_ms);
+        scheduling::outdate_early_ticks(state, context, to_ms);
     }
 
     let [from, to] = [from_ms, to_ms].map(instant::rfc3339_seconds);

@@ -76,3 +76,20 @@ fn ticks_of_an_earlier_version_count_as_run_until_the_ledger_says_otherwise() {
     world.accept(rewind(5));
     assert_eq!(world.schedule().until_ms, 100_000, "a repeated command frees nothing");
 }
+
+#[test]
+fn a_reset_of_the_time_makes_the_ticks_stale_that_have_run_early() {
+    let mut world = World::with_job(&overlapping(Overlap::Allow));
+    world.time_ms = 100_000;
+    jump(&mut world, level::HIGHEST);
+    world.end(1, SUCCESS);
+    world.end(2, SUCCESS);
+    world.accept(rewind(5));
+    world.raised();
+
+    world.accept(Kind::ShiftTime(record::ShiftTime { to_ms: 5_000, ..Default::default() }));
+    assert_eq!(world.raised(), [(100, model::definition::AlertKind::Missed)]);
+    let results = &world.schedule().tick_states().results;
+    assert_eq!(results.result(1_000), Some(model::TickResult::Succeeded));
+    assert_eq!(results.result(100_000), Some(model::TickResult::Stale));
+}
