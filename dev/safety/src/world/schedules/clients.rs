@@ -168,6 +168,7 @@ impl World {
                     from,
                     parallel: 0,
                     params: Vec::new(),
+                    starts_jobs: false,
                 })
             }
             19 => remove(job),
