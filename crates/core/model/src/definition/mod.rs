@@ -33,6 +33,9 @@ pub const MANUAL_ORIGIN: &str = "schedule run";
 /// The reason of the versions that `run` registers. Nothing else that is stored tells them from those of files.
 pub const REASON_OF_RUN: &str = "run with a schedule";
 
+/// How a job without a schedule gets a period, or does without one.
+pub const HINT_AT_PERIOD: &str = "let a tick start the registered job, or give its variables a default, as in `${WINDLASS_PERIOD_START:-VALUE}`";
+
 /// A job with its parameters and schedules.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct JobDefinition {
@@ -274,15 +277,19 @@ impl JobDefinition {
         }
     }
 
-    /// Whether a run without a tick would lack its period: a schedule states one, or a task names its variables.
+    /// Whether a run without a tick would lack its period: a schedule states one, or a task names one of its
+    /// variables and gives it no default.
     pub fn needs_period(&self) -> bool {
         let names_period = |task: &TaskSpec| {
-            let mut texts = task.command.iter().chain(task.env.iter().map(|(_, value)| value));
-            texts.any(|text| text.contains("WINDLASS_PERIOD_"))
+            let texts = || task.command.iter().chain(task.env.iter().map(|(_, value)| value));
+            ["WINDLASS_PERIOD_START", "WINDLASS_PERIOD_END"].into_iter().any(|name| {
+                texts().any(|text| text.contains(name))
+                    && !texts().any(|text| gives_default(text, name))
+            })
         };
         let mut stated = self.schedules.iter().filter_map(|schedule| schedule.period);
         stated.any(|kind| kind != PeriodKind::SincePrevious)
-            || (!self.schedules.is_empty() && self.job.tasks.iter().any(names_period))
+            || self.job.tasks.iter().any(names_period)
     }
 
     /// Refuses to run it without registering it, if it needs a period.
@@ -290,10 +297,12 @@ impl JobDefinition {
         if !self.needs_period() {
             return Ok(());
         }
-        Err(crate::Hinted::new(
-            "the job works on a period, and the run of a file has none",
-            "register it with `windlass apply`, and use `schedule run`, `schedule backfill` or `rerun --latest`",
-        ))
+        let hint = if self.schedules.is_empty() {
+            HINT_AT_PERIOD
+        } else {
+            "register it with `windlass apply`, and use `schedule run`, `schedule backfill` or `rerun --latest`"
+        };
+        Err(crate::Hinted::new("the job works on a period, and the run of a file has none", hint))
     }
 
     /// The schedule with this name.
@@ -307,6 +316,13 @@ impl JobDefinition {
         let reads_results = || self.job.tasks.iter().any(|task| task.graph.reads_results());
         !self.params.is_empty() || !self.schedules.is_empty() || reads_results()
     }
+}
+
+/// Whether a script provides for a variable that is not set, as `${NAME:-VALUE}` does.
+fn gives_default(script: &str, name: &str) -> bool {
+    let opening = format!("${{{name}");
+    let mut rests = script.split(opening.as_str()).skip(1);
+    rests.any(|rest| rest.strip_prefix(':').unwrap_or(rest).starts_with(['-', '=', '+']))
 }
 
 #[cfg(test)]

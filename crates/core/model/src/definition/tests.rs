@@ -144,3 +144,17 @@ fn every_fault_of_a_schedule_is_listed() {
         ["schedule[0].every", "schedule[0].overlap", "schedule[0].on.late", "schedule[1].name"];
     assert_eq!(fields(definition.faults()), expected);
 }
+
+#[test]
+fn a_job_without_a_schedule_needs_the_period_that_it_names_without_a_default() {
+    for (script, expected) in [
+        ("echo $WINDLASS_PERIOD_START", true),
+        ("echo ${WINDLASS_PERIOD_START:0:10}", true),
+        ("echo ${WINDLASS_PERIOD_START:-now} $WINDLASS_PERIOD_END", true),
+        (": ${WINDLASS_PERIOD_START:=now}; echo $WINDLASS_PERIOD_START", false),
+        ("echo ${WINDLASS_PERIOD_END-now}", false),
+        ("true", false),
+    ] {
+        assert_eq!(definition(&["sh", "-c", script]).needs_period(), expected, "{script}");
+    }
+}

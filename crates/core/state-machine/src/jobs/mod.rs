@@ -129,11 +129,16 @@ impl JobVersion {
             return Ok(());
         }
         let id = JobId::new(&job.namespace, &job.name);
+        let hint = if self.definition().schedules.is_empty() {
+            model::definition::HINT_AT_PERIOD.to_owned()
+        } else {
+            id.hint_at_ticks()
+        };
         Err(model::Hinted::new(
             format!(
                 "`{id}` works on a period, and only a tick and the runs that it starts have one"
             ),
-            id.hint_at_ticks(),
+            hint,
         ))
     }
 
