@@ -115,13 +115,14 @@ impl Scheduler<'_> {
         self.state.ticks_wait_for_quota(&self.definition.job, &self.schedule)
     }
 
-    /// Whether a failed tick keeps the ticks of a job from starting, or the one of its latest alert will.
+    /// Whether a failed or missed tick keeps the ticks of a job from starting, or the one of its latest alert will.
     pub(super) fn blocks_others(&self) -> bool {
         let jobs = &self.state.jobs;
         let states = self.schedule.tick_states();
-        let has_failed = |times| {
-            states.results.within(times).any(|span| span.result.state() == TickState::Failed)
+        let needs_repair = |result: TickResult| {
+            result.state() == TickState::Failed || result == TickResult::Missed
         };
+        let has_failed = |times| states.results.within(times).any(|span| needs_repair(span.result));
         let is_own_failure = |Obstacle { upstream, position, lack }: Obstacle<'_>| {
             let Lack::Unsuccessful(part) = lack else { return false };
             upstream.job == self.id.job

@@ -199,3 +199,17 @@ fn a_job_that_others_wait_for_recovers_only_with_the_repair_of_its_failed_tick()
     world.end(3, SUCCESS);
     assert_eq!(world.raised(), [(1, AlertKind::Recovered)]);
 }
+
+#[test]
+fn an_awaited_schedule_recovers_only_when_its_missed_tick_has_run() {
+    let mut world = World::with_job(&waiting("nightly", &[]));
+    world.accept(apply(&waiting("report", &["nightly"])));
+    world.accept(world.proposal(1_000, vec![lost(1, 1)]));
+    world.tick([2]);
+    world.end(1, SUCCESS);
+    assert_eq!(world.raised(), [(1, AlertKind::Missed)]);
+
+    world.accept(backfill([1]));
+    world.end(2, SUCCESS);
+    assert_eq!(world.raised(), [(1, AlertKind::Recovered)]);
+}
