@@ -66,6 +66,8 @@ named_enum! {
         SecretsUnreadable = "secrets_unreadable",
         /// Registered jobs are pinned to a node that is not in the cluster.
         JobsOrphaned = "jobs_orphaned",
+        /// A run that a trigger or an alert has started has waited for an hour, and no node can take it.
+        RunsStranded = "runs_stranded",
         /// The latest deliveries to a webhook have started no run.
         WebhookRefusing = "webhook_refusing",
         /// The looks of a watch keep failing.

@@ -239,6 +239,9 @@ pub fn level_of(kind: &Kind) -> u32 {
         Kind::ChangeAccess(change) => command::access::level_of(change),
         Kind::CreateToken(create) if is_narrowed(create) => level::NARROWING,
         Kind::BackfillSchedule(fill) if !fill.params.is_empty() => level::REPAIRS,
+        Kind::NoteTrouble(note) if note.trouble == Trouble::RunsStranded.name() => {
+            level::JOB_HEALTH
+        }
         Kind::NoteTrouble(_) => level::MORE_ALERTS,
         Kind::SetReceiver(set) if set.for_jobs => level::JOB_HEALTH,
         Kind::SetReceiver(set) if set.for_cluster => level::MORE_ALERTS,

@@ -1,11 +1,44 @@
 //! Finds the work for which the cluster has no node, however long it waits.
 //!
-//! A node that is only lost, drained or degraded still counts here, since it is expected back.
+//! A node that is only lost, drained or degraded still counts here, since it is expected back. Only
+//! [`unattended`] does not wait for that.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{JobId, JobSpec, NodeId, TaskSpec};
+use model::{Actor, JobId, JobSpec, NodeId, RunId, TaskSpec};
 use state_machine::{Demand, Misfit, Node, Room, Run, State};
+
+/// How many of the oldest tasks of a shape are read. The leader asks every few seconds.
+const TASKS_PER_SHAPE_MAX: usize = 100;
+
+/// Runs that a trigger or an alert has started, with a task that was ready by `ready_by_ms` and that no node would
+/// take now, even if it were empty. Nobody watches those, and no later tick is missed for them.
+pub fn unattended(state: &State, ready_by_ms: u64) -> BTreeSet<RunId> {
+    let is_overdue = |&&(id, task): &&(RunId, model::TaskPosition)| {
+        state.run(id).is_some_and(|run| {
+            matches!(Actor::parse(&run.spec.actor), Actor::Schedule | Actor::Watch | Actor::Webhook)
+                && run.spec.source.as_ref().is_none_or(|source| source.tick_ms == 0)
+                && run.ready_ms(task).is_some_and(|ready_ms| ready_ms <= ready_by_ms)
+        })
+    };
+
+    let mut runs = BTreeSet::new();
+    // A task on each node has its own limit for nodes that are absent.
+    for (shape, tasks) in state.queue().shapes().filter(|(shape, _)| shape.each_node.is_none()) {
+        let demand = Demand::of(shape);
+        let takes_it = |node: &Node| {
+            (node.takes_work() || (demand.allows_drained() && node.is_only_drained()))
+                && Room::empty(node).fit(&demand, 1).is_ok()
+        };
+        if !state.nodes().values().map(|node| &**node).any(takes_it)
+            && crate::pools::suitable(state, demand).next().is_none()
+        {
+            let oldest = tasks.by_age().keys().take(TASKS_PER_SHAPE_MAX);
+            runs.extend(oldest.filter(is_overdue).map(|(id, _)| *id));
+        }
+    }
+    runs
+}
 
 /// The registered jobs that are pinned to nodes which are not in the cluster, by the names that they use for those.
 pub fn orphaned_jobs(state: &State) -> BTreeMap<String, BTreeSet<JobId>> {

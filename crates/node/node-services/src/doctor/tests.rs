@@ -171,6 +171,27 @@ fn drains_are_a_problem_once_no_node_takes_work() {
 }
 
 #[test]
+fn a_run_of_a_trigger_that_only_a_drained_node_suits_is_a_problem() {
+    for (actor, expected) in [
+        (model::Actor::Webhook.to_string(), &["runs_stranded", "nodes_drained"][..]),
+        ("user:ann".to_owned(), &["nodes_drained"][..]),
+    ] {
+        let mut evidence = healthy();
+        let mut task = model::TaskSpec::new(vec!["true".to_owned()]);
+        task.nodes.names = vec!["b".to_owned()];
+        let job = model::JobSpec { actor, tasks: vec![task], ..Default::default() };
+        let submit =
+            proto::record::SubmitJob { job: proto::encode_job(&job), ..Default::default() };
+        apply(Arc::make_mut(&mut evidence.view), 1, Kind::SubmitJob(submit));
+        assert_finds(&evidence, &[]);
+
+        let drain = DrainNode { node_id: id('b').to_bytes(), ..DrainNode::default() };
+        apply(Arc::make_mut(&mut evidence.view), 1, Kind::DrainNode(drain));
+        assert_finds(&evidence, expected);
+    }
+}
+
+#[test]
 fn a_single_voter_is_named_only_among_several_nodes() {
     let mut evidence = healthy();
     for member in &mut evidence.members[1..] {

@@ -17,6 +17,8 @@ named_enum! {
         ForwardingBehind = "forwarding_behind",
         /// The clocks of the voters disagree with each other, or with the cluster's time.
         ClockWrong = "clock_wrong",
+        /// No node can take a run that a trigger or an alert has started.
+        RunsStranded = "runs_stranded",
     }
 }
 
@@ -30,6 +32,7 @@ impl Trouble {
             Trouble::MajorityAtRisk => "majority_recovered",
             Trouble::ForwardingBehind => "forwarding_recovered",
             Trouble::ClockWrong => "clock_recovered",
+            Trouble::RunsStranded => "runs_recovered",
         }
     }
 }
