@@ -18,6 +18,7 @@ use crate::show::out;
 /// One download of a run's files.
 pub(crate) struct Download {
     run: RunSummary,
+    is_rerun: bool,
     destination: Destination,
     sweep: Sweep,
     in_place: InPlace,
@@ -35,6 +36,7 @@ impl Download {
         let job = run.job.and_then(|job| JobSpec::try_from(job).ok()).unwrap_or_default();
         let sweep = job.tasks.first().map(|task| Sweep::clone(&task.sweep)).unwrap_or_default();
         Download {
+            is_rerun: run.rerun_of != 0,
             run: run.run.unwrap_or_default(),
             destination,
             sweep,
@@ -91,7 +93,8 @@ impl Download {
 
     /// Says once that an old output in the upload stands for one that the task may not have written.
     pub(crate) fn note_unwritten(&self, element: &ElementArtifacts, all: &Tree) {
-        if element.is_unsuccessful || self.note_of_unwritten.is_completed() {
+        let is_inherited = self.is_rerun && element.placed_ms < self.run.submitted_ms;
+        if element.is_unsuccessful || is_inherited || self.note_of_unwritten.is_completed() {
             return;
         }
 
