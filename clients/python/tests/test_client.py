@@ -76,6 +76,9 @@ def test_a_download_replaces_no_local_work(client):
     assert not failed.wait()
     with pytest.raises(WindlassError, match="has not succeeded"):
         failed.download("out", "notes")
+    with pytest.raises(WindlassError, match="may be incomplete"):
+        failed.download("out", "fresh")
+    assert Path("fresh").read_text() == "half"
     names = ["notes", f"notes.run-{run.id}", f"notes.run-{failed.id}"]
     assert [Path(name).read_text() for name in names] == ["mine", "1", "half"]
 

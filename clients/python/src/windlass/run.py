@@ -162,6 +162,7 @@ class Run:
 
         It stays for good if it was written after the submission, or if the element has not succeeded.
         The artifact is then saved beside it as `NAME.run-N`, and this raises `WindlassError`.
+        Without success it raises after saving in any case; `read` does not.
         """
         to = Path(to, Path(path).name) if Path(to).is_dir() else Path(to)
         to.parent.mkdir(parents=True, exist_ok=True)
@@ -176,6 +177,8 @@ class Run:
             _SAVED[to.resolve()] = to.stat().st_ctime_ns
         finally:
             partial.unlink(missing_ok=True)
+        if any(element["state"] != "succeeded" for element in self.elements(select)):
+            raise WindlassError(f"`{to}` may be incomplete, since the task has not succeeded")
 
     def cancel(self, select: str | None = None, *, reason: str | None = None) -> None:
         """Stops what has not ended. It returns before the processes are gone."""

@@ -43,6 +43,7 @@ enum Command {
     ///
     /// A local file is replaced, unless it was written after the run was submitted, or the element has not succeeded.
     /// The artifact is then written beside it, as `NAME.run-N`.
+    /// It exits with 1 after the download if an element that should have artifacts is unfinished or has not succeeded.
     ///
     /// With several tasks, each gets a directory named after the task. With several elements of an array, each gets a
     /// directory named after its index, except with `--each-file` or a placeholder in the name of each artifact.
@@ -57,6 +58,9 @@ enum Command {
         /// Give each element of an array a directory in any case
         #[arg(long)]
         by_index: bool,
+        /// Fetch only from the elements that have succeeded, and do not fail because of the others
+        #[arg(long)]
+        succeeded: bool,
     },
 }
 
@@ -83,8 +87,11 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
                 Failure::new(none).hint(format!("`windlass why {id}` says what has failed"))
             );
         }
-        Command::Get { to, by_index, .. } => {
-            get(&mut client, id, listed.elements, to.as_deref(), *by_index).await?
+        Command::Get { to, by_index, succeeded, .. } => {
+            get(&mut client, id, listed.elements, to.as_deref(), *by_index, *succeeded).await?;
+            if listed.incomplete > 0 && !*succeeded {
+                return Err(incomplete(id, listed.incomplete));
+            }
         }
     }
 
@@ -96,12 +103,21 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     Ok(0)
 }
 
+fn incomplete(id: &str, count: u64) -> Failure {
+    let elements = if count == 1 { "element is" } else { "elements are" };
+    Failure::new(format!(
+        "the files of `{id}` are incomplete: {count} {elements} unfinished or without success"
+    ))
+    .hint(format!("`windlass artifact get '{id}' --succeeded` fetches only those of the others"))
+}
+
 async fn get(
     client: &mut Client,
     id: &str,
     mut elements: Vec<ElementArtifacts>,
     to: Option<&Path>,
     by_index: bool,
+    only_succeeded: bool,
 ) -> Result<(), Failure> {
     let download = Arc::new(Download::here(client, id).await?);
     let is_as_asked = to.is_none() && !by_index;
@@ -113,6 +129,9 @@ async fn get(
     let has_several = elements.len() > 1;
     for element in &mut elements {
         element.is_in_place &= renames || (has_several && !by_index);
+    }
+    if only_succeeded {
+        elements.retain(|element| !element.is_unsuccessful);
     }
     let is_any_dropped = InPlace::drop_unsuccessful(&mut elements);
 

@@ -120,7 +120,7 @@ fn a_rerun_leaves_alone_what_was_fetched_later() {
     let script = "test $WINDLASS_INDEX$WINDLASS_RUN != 21 && printf made > m-$WINDLASS_INDEX";
     done(sh(&node, "-d --matrix s=1,2 --get m-{s}", &format!(": $WINDLASS_ITEM; {script}")));
     line(&node, "wait 1");
-    done(line(&node, "artifact get 1"));
+    done(line(&node, "artifact get 1 --succeeded"));
     write(&node, "m-1", "better");
     done(line(&node, "rerun --failed --wait 1"));
     assert_eq!([read(&node, "m-1"), read(&node, "m-2")], ["better", "made"]);
@@ -143,4 +143,15 @@ fn a_named_file_that_is_still_the_uploaded_one_counts_as_missing() {
     refused(sh(&node, "--upload out --get out", "touch other"), "it has left no new `out`");
     assert_eq!(sh(&node, "--upload out --get out", "exit 3").0.status.code(), Some(3));
     done(sh(&node, "--upload out --get out", "printf old > out"));
+}
+
+#[test]
+fn the_download_of_an_incomplete_sweep_fails() {
+    let node = Home::new().up();
+    done(sh(&node, "-d --array 1-3 --get m", "test $WINDLASS_INDEX != 3 && printf new > m"));
+    line(&node, "wait 1");
+    refused(line(&node, "artifact get 1"), "1 element is unfinished or without success");
+    assert_eq!(read(&node, "2/m"), "new");
+    done(line(&node, "artifact get 1 --succeeded"));
+    done(line(&node, "artifact get 1[1-2]"));
 }

@@ -252,7 +252,7 @@ tasks:
     done(node.windlass(&words("rerun --failed 2")));
     done(node.windlass(&words("wait 3")));
     assert_eq!(done(node.windlass(&words("logs --raw 3/look"))), "600:1000\n600:1000\n");
-    done(node.windlass(&words("artifact get 2")));
+    done(node.windlass(&words("artifact get 2 --succeeded")));
     assert_eq!(mode_and_time(&node, "kept"), (0o600, 1_000));
 }
 

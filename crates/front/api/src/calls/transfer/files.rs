@@ -85,6 +85,7 @@ impl Service {
         let mut after = None;
         let mut seen = 0;
         let mut files = 0;
+        let mut incomplete = 0;
         loop {
             let page = self.handle.runs().elements(&found, &[], after, PAGE).await?;
             seen += page.elements.len();
@@ -93,9 +94,15 @@ impl Service {
             }
 
             for element in page.elements {
+                let task = job.tasks.get(element.element.task as usize);
+                let is_complete =
+                    matches!(element.state, TaskState::Succeeded | TaskState::Skipped);
+                if !is_complete && task.is_some_and(|task| !task.files.artifacts.is_empty()) {
+                    incomplete += 1;
+                }
+
                 let Some((artifacts, left_out)) = last_artifacts(&element) else { continue };
                 let index = element.id.ends_with(']').then_some(element.element.index);
-                let task = job.tasks.get(element.element.task as usize);
                 let has_names = task.is_some_and(TaskSpec::has_files_per_element);
                 let item = if has_names { element.item } else { None };
                 let mut listed = ElementArtifacts {
@@ -130,7 +137,7 @@ impl Service {
 
             after = page.resume_after;
             if after.is_none() {
-                return Ok(ListArtifactsResponse { elements });
+                return Ok(ListArtifactsResponse { elements, incomplete });
             }
         }
     }
