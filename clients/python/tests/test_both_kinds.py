@@ -178,3 +178,9 @@ def test_what_joblib_writes_to_a_memmap_arrives(executor):
         joblib.Parallel(n_jobs=2, batch_size=2)(calls)
     numpy.testing.assert_equal(numpy.fromfile("out", ">f8"), [1, 2, 3, 4, *[numpy.nan] * 4, 0, 1, 2, 3])
     assert private[0] != 9
+
+
+def test_the_files_of_a_warm_worker_that_dies_are_named():
+    with pytest.warns(UserWarning, match="`out/model.txt`"), windlass.Executor(max_workers=1) as pool:
+        pool.submit(save, "out/model.txt").result(60)
+        assert pool.submit(os._exit, 1).exception(60)

@@ -134,11 +134,15 @@ class Executor(concurrent.futures.Executor):
         return configure(self._runner, self._calls_at_once, self._follows_each_call)
 
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
-        """Takes no more calls. `cancel_futures` cancels also those that run."""
+        """Takes no more calls. `cancel_futures` cancels also those that run.
+
+        It raises `NodeLost` if a warm worker was lost with files that its calls have written.
+        """
         self._release_dask()
         # In the callback of a future, it would wait for its own thread.
         in_callback = threading.current_thread().name.startswith(self._thread_name)
-        for runner in dict.fromkeys([self._runner, self._runs]):
+        # The warm workers come last, since they may raise.
+        for runner in dict.fromkeys([self._runs, self._runner]):
             unfinished = runner.close()
             if cancel_futures:
                 runner.cancel(unfinished)

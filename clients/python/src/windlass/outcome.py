@@ -1,5 +1,6 @@
 """Turns an element that has ended into what its calls have returned and raised."""
 
+import fnmatch
 import json
 import threading
 import weakref
@@ -107,6 +108,26 @@ def tell_of_written(run: Run, name: str, written: list[str], select: str | None)
     elif CHANGED in task.get("optional_artifacts", ()):
         hint = f"`windlass artifact get {run.id}` fetches what it has left"
         _tell_once(run, f"{name} has written {_some(written)} in a directory of its own; {hint}")
+
+
+def account_for_written(run: Run, name: str, written: list[str]) -> NodeLost | None:
+    """For a worker that has ended. Returns an error if files that were to be kept are lost with it."""
+    wanted = run._first_task.get("optional_artifacts", ())
+    patterns = [form for one in wanted for form in (one, f"{one}/*")]
+    keeps_all = CHANGED in wanted or "." in wanted
+    due = [path for path in written if keeps_all or any(fnmatch.fnmatch(path, one) for one in patterns)]
+    element = next(run.elements())
+    has_stored = element["state"] == "succeeded" or any(one["files"] for one in run.artifacts())
+    if due and not has_stored:
+        if element["state"] != "canceled":
+            return NodeLost(f"{name} is lost with {_some(due)}, which finished calls have written")
+        _tell_once(run, f"{name} was canceled, and has not kept {_some(due)}")
+    elif due and element["state"] != "succeeded":
+        hint = f"`windlass artifact get {run.id}` fetches what it has left"
+        _tell_once(run, f"{name} has ended early after writing {_some(due)}; {hint}")
+    else:
+        tell_of_written(run, name, written, None)
+    return None
 
 
 def _tell_once(run: Run, text: str) -> None:

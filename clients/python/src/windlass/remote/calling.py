@@ -7,6 +7,7 @@ import contextlib
 import os
 import sys
 import threading
+import time
 import traceback
 from collections.abc import Callable, Iterator
 from typing import Any, NoReturn
@@ -110,19 +111,46 @@ def leave(code: int) -> NoReturn:
     os._exit(code)
 
 
+#: So many directories are checked for new files after each call.
+WATCHED_MAX = 8
+
+
 class Written:
     """Finds the files that functions write in the directory of the task."""
 
     def __init__(self) -> None:
         self._root = os.getcwd()
+        self._watched: list[str] = []
         self._before = self._list()
+        self._stamps = self._stamp()
+        self._known: list[str] = []
+        self._look_at = 0.0
+
+    def news(self) -> dict[str, list[str]]:
+        """The names, if they have changed. Only the first file is worth more than a hundredth of the time."""
+        begun = time.monotonic()
+        if begun < self._look_at and (self._known or self._stamp() == self._stamps):
+            return {}
+        before, self._known = self._known, self.names()
+        self._stamps = self._stamp()
+        self._look_at = begun + 100 * (time.monotonic() - begun)
+        return {} if self._known == before else {"written": self._known}
+
+    def _stamp(self) -> list[int]:
+        try:
+            return [os.stat(path).st_mtime_ns for path in self._watched]
+        except OSError:
+            return []
 
     def names(self) -> list[str]:
         return sorted(name for name, _ in self._list() - self._before)[:WRITTEN_MAX]
 
     def _list(self) -> set[tuple[str, int]]:
         found = set()
+        self._watched = []
         for directory, directories, names in os.walk(self._root):
+            if len(self._watched) < WATCHED_MAX:
+                self._watched.append(directory)
             directories[:] = [name for name in directories if name not in (DIRECTORY, "__pycache__")]
             for path in (os.path.join(directory, name) for name in names):
                 with contextlib.suppress(OSError):

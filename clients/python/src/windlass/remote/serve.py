@@ -277,7 +277,7 @@ def main(alone_seconds: str, version: str, *paths: str) -> None:
             if kind == wire.INITIALIZE:
                 kept.keep()
             confirm = has_more and time.monotonic() > confirmed_at + UNCONFIRMED_SECONDS
-            head.update(notes.take(), more=has_more, confirm=confirm)
+            head.update(notes.take(), **written.news(), more=has_more, confirm=confirm)
             server.answer(head, [*results.take(head), data])
             if confirm:
                 confirmed_at = time.monotonic()

@@ -87,6 +87,8 @@ class Pool:
         self._is_closed = False
         self._leave_at: float | None = None
         self._broken: Exception | None = None
+        #: The first worker that has taken written files with it.
+        self._loss: NodeLost | None = None
         _POOLS.add(self)
 
     def submit(
@@ -150,6 +152,9 @@ class Pool:
         with self._lock:
             self._changed.wait_for(lambda: not self._places or self._leave_at is not None)
             self._changed.wait_for(lambda: not self._places, max((self._leave_at or 0) - time.monotonic(), 0))
+            loss, self._loss = self._loss, None
+        if loss:
+            raise loss
 
     def _refuse_other_process(self) -> None:
         if os.getpid() != self._process:
@@ -275,6 +280,10 @@ class Pool:
             # If no node answers, it ends by itself.
             with contextlib.suppress(WindlassError):
                 worker.end()
+                if loss := worker.account_for_files():
+                    with self._lock:
+                        self._loss = self._loss or loss
+                    notices.warn(str(loss))
 
     def _wait_for_start(self, worker: Worker) -> bool:
         """False if the worker is no longer needed, or is lost or canceled."""
@@ -427,7 +436,9 @@ def _finish() -> None:
         for pool in own:
             pool.close()
         for pool in own:
-            pool.join()
+            # It has been warned of, and an exception would not change the exit code here.
+            with contextlib.suppress(NodeLost):
+                pool.join()
     except KeyboardInterrupt:
         for pool in own:
             pool.cancel(pool.close())

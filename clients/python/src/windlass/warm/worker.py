@@ -68,6 +68,8 @@ class Worker:
         #: Those of Python and the packages that it has imported.
         self.versions: dict[str, str] = {}
         self.modules: set[str] = set()
+        #: The files that its calls have written, until it has stored them.
+        self._written: list[str] = []
         #: Empty until it is placed.
         self.node = ""
         self._tunnel: Tunnel | None = None
@@ -136,6 +138,7 @@ class Worker:
 
     def _read_notes(self, head: dict[str, Any]) -> None:
         self.versions = head.get("versions", self.versions)
+        self._written = head.get("written", self._written)
         self.modules.update(head.get("imported", ()))
         notices.show_remote(self.node, head.get("warnings", ()))
 
@@ -163,8 +166,12 @@ class Worker:
             with contextlib.suppress(TimeoutError):
                 # Storing its files may take long.
                 self.run.wait(None if head["written"] else self._transport.patience, progress=False)
-            if head["written"]:
-                outcome.tell_of_written(self.run, self.name, head["written"], None)
+
+    def account_for_files(self) -> NodeLost | None:
+        """Says where the files of its calls are after its end, or returns the error if they are lost."""
+        if not self._written:
+            return None
+        return outcome.account_for_written(self.run, self.name, self._written)
 
     def end(self) -> None:
         """Returns when its run has ended."""
