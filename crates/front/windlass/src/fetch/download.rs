@@ -1,16 +1,19 @@
 //! Decides which files of a run are written where, for `run` and `artifact get` alike.
 
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, Once, PoisonError};
 
 use client::Client;
-use files::{Error, Tree};
+use files::{Entry, Error, FileVersion, Tree};
 use model::job::sweep::Values;
 use model::{JobSpec, Sweep};
 use proto::api::{ElementArtifacts, GetRunResponse, RunSummary};
 
 use super::edits::Edits;
 use super::get::{Get, Layout};
+use super::leftovers::Leftovers;
 use super::{Destination, InPlace, get_run, record};
 use crate::failure::Failure;
 use crate::show::out;
@@ -23,6 +26,7 @@ pub(crate) struct Download {
     sweep: Sweep,
     in_place: InPlace,
     edits: Mutex<Edits>,
+    leftovers: Mutex<Leftovers>,
     note_of_unwritten: Once,
 }
 
@@ -42,6 +46,7 @@ impl Download {
             sweep,
             in_place: InPlace::default(),
             edits: Mutex::new(edits),
+            leftovers: Mutex::default(),
             note_of_unwritten: Once::new(),
         }
     }
@@ -85,6 +90,16 @@ impl Download {
         };
         let one = |get: &Get| {
             let (dir, tree) = get.place(all, &self.destination.directory, &values, layout)?;
+            if let Some(named) = Download::named_directory(get, element, all, &values) {
+                let base =
+                    self.destination.directory.join(get.here.as_deref().unwrap_or(Path::new(".")));
+                let local = match layout {
+                    Layout::ByIndex(index) => base.join(index.to_string()).join(&named),
+                    _ if get.here.is_some() => base,
+                    _ => base.join(&named),
+                };
+                self.compare(&local, &named, all);
+            }
             let tree = self.admit(element, &dir, tree)?;
             Ok((dir, tree))
         };
@@ -110,6 +125,41 @@ impl Download {
         }
     }
 
+    /// Looks for files of earlier runs in the directories that `--get` has named, if `all` goes to `dir` as it is.
+    pub(crate) fn note_leftovers(&self, element: &ElementArtifacts, dir: &Path, all: &Tree) {
+        let Ok(values) = self.values(element) else { return };
+        for get in &self.destination.gets {
+            if let Some(named) = Download::named_directory(get, element, all, &values) {
+                self.compare(&dir.join(&named), &named, all);
+            }
+        }
+    }
+
+    /// The directory that a `--get` names, if this element alone says what belongs into it.
+    fn named_directory(
+        get: &Get,
+        element: &ElementArtifacts,
+        all: &Tree,
+        values: &Values<'_>,
+    ) -> Option<PathBuf> {
+        if element.is_unsuccessful || element.is_in_place {
+            return None;
+        }
+        let named = get.path_with(values)?;
+        let is_directory = !named.is_empty() && all.get(named.as_bytes()) == Some(&Entry::Dir);
+        is_directory.then(|| PathBuf::from(named))
+    }
+
+    fn compare(&self, local: &Path, named: &Path, all: &Tree) {
+        // Only an upload that was in this directory of the task can have been deleted from it.
+        let is_own_place = Path::new(".").join(local)
+            == Path::new(".").join(&self.destination.directory).join(named);
+        let was_uploaded = |path: &Path| {
+            is_own_place && self.edits().was_uploaded(FileVersion::of(path, &Entry::Dir).place)
+        };
+        self.leftovers().compare(local, named, all, &was_uploaded);
+    }
+
     /// What may be written of a tree that goes to `dir`.
     pub(crate) fn admit(
         &self,
@@ -117,6 +167,12 @@ impl Download {
         dir: &Path,
         tree: Tree,
     ) -> Result<Tree, Error> {
+        if let Some(index) = element.index
+            && let Some((sample, _)) = tree.entries().find(|(_, entry)| **entry != Entry::Dir)
+        {
+            self.leftovers().note_element(dir, index, Path::new(OsStr::from_bytes(sample)));
+        }
+
         let mut tree = tree.without_originals(dir, &self.destination.originals)?;
         if element.is_in_place {
             tree = self.in_place.claim(&element.id, dir, tree)?;
@@ -127,7 +183,13 @@ impl Download {
     /// Fails if a file of the run is not where it belongs. Where failures `are_reported` anyway, their files do not count.
     pub(crate) fn finish(&self, id: &str, are_reported: bool) -> Result<(), Failure> {
         // The notes about edits are printed in any case.
-        self.in_place.finish(id).and(self.edits().finish(are_reported))
+        let edits = self.edits().finish(are_reported);
+        let leftovers = self.leftovers().finish(id, self.run.elements);
+        self.in_place.finish(id).and(edits).and(leftovers)
+    }
+
+    fn leftovers(&self) -> MutexGuard<'_, Leftovers> {
+        self.leftovers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn edits(&self) -> MutexGuard<'_, Edits> {

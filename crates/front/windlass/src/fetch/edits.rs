@@ -104,7 +104,7 @@ impl Edits {
         tree.with_suffix(&spared, &self.suffix)
     }
 
-    fn was_uploaded(&self, place: u64) -> bool {
+    pub(super) fn was_uploaded(&self, place: u64) -> bool {
         let next = self.known.range(FileVersion { place, content: 0 }..).next();
         next.is_some_and(|version| version.place == place)
     }

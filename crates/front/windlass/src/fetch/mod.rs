@@ -4,6 +4,7 @@ mod download;
 mod edits;
 mod get;
 mod in_place;
+mod leftovers;
 mod record;
 
 use std::collections::BTreeSet;

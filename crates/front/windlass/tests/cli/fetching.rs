@@ -155,3 +155,17 @@ fn the_download_of_an_incomplete_sweep_fails() {
     done(line(&node, "artifact get 1 --succeeded"));
     done(line(&node, "artifact get 1[1-2]"));
 }
+
+#[test]
+fn files_of_an_earlier_run_are_named() {
+    let node = Home::new().up();
+    done(sh(&node, "--get out", "mkdir out; touch out/a out/b"));
+    let second = sh(&node, "--get out", "mkdir out; touch out/a");
+    assert!(second.to_string().contains("not from `2`: `out/b`"), "{second}");
+    done(second);
+    refused(sh(&node, "--upload out --get out", "rm out/b; echo new > out/a"), "`out/b`");
+
+    done(sh(&node, "--array 1-3 --get m", "touch m"));
+    refused(sh(&node, "--array 1-2 --get m", "touch m"), "not from `5`: `3`");
+    done(sh(&node, "--array 4-5 --get m", "touch m"));
+}
