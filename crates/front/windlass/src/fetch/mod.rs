@@ -86,8 +86,12 @@ impl Destination {
 
     /// Notes it for the reruns of a run that has just been submitted.
     pub(crate) async fn remember(&self, client: &Client, run: u64) {
-        if let Some(summary) = summary(client, &run.to_string()).await {
-            record::write(&summary, self);
+        let summary = summary(client, &run.to_string()).await;
+        let is_recorded = summary.and_then(|summary| record::write(&summary, self)).is_some();
+        if !is_recorded && self.gets.iter().any(|get| get.here.is_some()) {
+            out::note(format!(
+                "warning: cannot record the `=HERE` of `--get` in the state directory; to fetch later, use `windlass artifact get {run} --to DIR`, or the files get the task's names"
+            ));
         }
     }
 

@@ -20,8 +20,9 @@ const AGE_MAX: Duration = Duration::from_secs(365 * 86_400);
 /// Old records are looked for once in so many runs.
 const PRUNE_EVERY: u64 = 64;
 
+/// It is no cache, and lies beside the default data directory, which belongs to a node.
 fn dir() -> Option<PathBuf> {
-    Some(crate::dirs::cache_dir()?.join("fetches"))
+    Some(client::token::state_home()?.join("windlass-fetches"))
 }
 
 fn make_dir() -> Option<PathBuf> {

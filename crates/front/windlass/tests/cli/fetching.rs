@@ -169,3 +169,14 @@ fn files_of_an_earlier_run_are_named() {
     refused(sh(&node, "--array 1-2 --get m", "touch m"), "not from `5`: `3`");
     done(sh(&node, "--array 4-5 --get m", "touch m"));
 }
+
+#[test]
+fn a_new_name_does_not_depend_on_the_cache() {
+    let node = Home::new().up();
+    done(sh(&node, "-d --get model=v2", "printf new > model"));
+    done(line(&node, "wait 1"));
+    let got =
+        node.command(&["artifact", "get", "1"]).env("XDG_CACHE_HOME", "/nowhere").output().unwrap();
+    assert!(got.status.success());
+    assert_eq!(read(&node, "v2"), "new");
+}
