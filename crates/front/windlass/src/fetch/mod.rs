@@ -81,7 +81,12 @@ impl Destination {
 
     /// Where this machine has fetched the files of a run to, or would have without `--detach`.
     pub(crate) async fn of_run(client: &Client, id: &str) -> Option<Destination> {
-        record::read(&summary(client, id).await?)
+        let mut known = record::read(&summary(client, id).await?)?;
+        if !known.directory.is_dir() {
+            // The project has been moved.
+            known.directory = std::env::current_dir().ok()?;
+        }
+        Some(known)
     }
 
     /// Notes it for the reruns of a run that has just been submitted.
