@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{age_files, sh};
-use crate::jobs::{done, line, read};
+use crate::jobs::{done, line, read, refused};
 use crate::node::{Home, Node, until};
 
 const ELEMENTS: u64 = 3;
@@ -130,7 +130,12 @@ impl Model {
             let logs = done(line(node, &format!("logs {id}")));
             assert_eq!(logs.lines().count() as u64, ELEMENTS, "{logs}");
             let _ = std::fs::remove_dir_all(node.home().path().join("got"));
-            done(line(node, &format!("artifact get {id} --to got")));
+            let fetched = line(node, &format!("artifact get {id} --to got"));
+            if status["run"]["state"] == "succeeded" {
+                done(fetched);
+            } else {
+                refused(fetched, "are incomplete");
+            }
 
             for (index, ran_in) in &run.ran_in {
                 let elements = status["elements"].as_array().unwrap();
