@@ -188,7 +188,8 @@ fn a_retry_cuts_the_output_file_back_to_its_checkpoint() {
     let script = format!(
         "case $WINDLASS_ATTEMPT in 2) echo torn; exit 3;; 3) ls -A $WINDLASS_CHECKPOINT; exit;; esac; {SAVES}; exit 85"
     );
-    done(run(&node, "--checkpoint-every 1s --retries 1 --output rows", &script));
+    done(run(&node, "-d --checkpoint-every 1s --retries 1 --output rows", &script));
+    done(node.windlass(&["wait", "1"]));
     assert_eq!(read(&node, "rows"), "1 found .\nn\n");
 }
 
@@ -199,7 +200,8 @@ fn exit_code_0_after_a_request_is_a_success_with_a_remark() {
     assert_eq!(states(&node), ["succeeded"]);
     for shown in [ran, node.windlass(&["status", "1"]), node.windlass(&["why", "1"])] {
         let remark = "s after a request for a checkpoint; a task that has only saved";
-        assert!(shown.to_string().contains(remark), "{shown}");
+        let unwrapped = Vec::from_iter(shown.to_string().split_whitespace().map(str::to_owned));
+        assert!(unwrapped.join(" ").contains(remark), "{shown}");
     }
 }
 

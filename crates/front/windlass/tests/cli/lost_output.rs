@@ -124,7 +124,7 @@ fn a_damaged_frame_does_not_hide_other_elements() {
     bytes[end.unwrap() + header] ^= 0xff;
     fs::write(&output, bytes).unwrap();
     let shown = node.windlass(&["logs", "--raw", "1"]);
-    assert_eq!(shown.0.status.code(), Some(0), "{shown}");
+    assert_eq!(shown.0.status.code(), Some(1), "{shown}");
     let stdout = shown.stdout();
     for index in 0..10 {
         let there = stdout.contains(&format!("I am {index}\n"));

@@ -26,7 +26,7 @@ fn a_retry_finds_its_named_child_again_and_loses_the_others() {
     let script = format!(
         "windlass run -d --name kept -- sh -c 'echo ran >> log; {GATE}' >> named
          test $WINDLASS_ATTEMPT = 2 && touch go && exit
-         windlass run -d -- sleep 1000
+         windlass run -d -- sleep 1000 > /dev/null
          exit 1"
     );
     done(parent(&node, &["--retries", "1", "--retry-backoff", "10ms"], &script));

@@ -158,7 +158,11 @@ fn a_data_directory_of_0_1_0_can_be_opened() {
 
 #[test]
 fn a_snapshot_of_0_1_0_can_be_restored() {
-    let (home, expected) = unpack("0.1.0-snapshot.tar.gz");
+    let (home, mut expected) = unpack("0.1.0-snapshot.tar.gz");
+    // The archive is silent about the output of the elements that had ended.
+    let ended = "[1] [windlass: the output of elements that had ended before the restored snapshot is missing: their nodes are gone]\n";
+    let notes = &mut expected["logs"]["4"]["stderr"];
+    *notes = json!(format!("{ended}{}", notes.as_str().unwrap()));
     let restore = ["cluster", "snapshot", "restore", "cluster.snap", "--data-dir", "data"];
     let restored = home.windlass(&restore);
     assert!(restored.0.status.success(), "{restored}");

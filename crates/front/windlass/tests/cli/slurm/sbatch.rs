@@ -156,7 +156,8 @@ fn mail_is_sent_only_where_there_is_a_server() {
     let flags =
         "--from cron@example.org --domain example.org --user windlass --password-secret smtp";
     done(line(&site, &format!("alert mail-server {} {flags}", smtp.words)));
-    site.out(submit);
+    let shown = site.out(&format!("{submit} 2>&1"));
+    assert_eq!(shown, "sbatch: warning: --mail-type: no mail is sent for `BEGIN`\n");
     assert!(smtp.mails(1)[0]["headers"]["Subject"].as_str().unwrap().contains("run 2 succeeded"));
     refused(site.sh(&submit.replace(".org", ".net")), "none of the domains");
 }

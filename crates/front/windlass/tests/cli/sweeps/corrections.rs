@@ -5,7 +5,11 @@ use crate::node::{Home, Node};
 
 /// Waits for the run that a rerun has printed, and returns what that has said beside.
 fn rerun(node: &Node, flags: &str, succeeds: bool) -> String {
-    let shown = line(node, &format!("rerun --failed last {flags}"));
+    rerun_of(node, "last", flags, succeeds)
+}
+
+fn rerun_of(node: &Node, id: &str, flags: &str, succeeds: bool) -> String {
+    let shown = line(node, &format!("rerun --failed {id} {flags}"));
     let said = shown.to_string();
     let ended = node.windlass(&["wait", done(shown).trim()]);
     assert_eq!(ended.0.status.success(), succeeds, "{ended}");
@@ -93,7 +97,8 @@ fn the_rerun_of_a_tick_says_that_its_files_are_old_and_that_a_file_does_not_repa
     done(line(&node, "schedule backfill j --from 2024-02-29 --to 2024-02-29"));
     node.until(&["ps", "--all", "--json"], |listed| listed["runs"][0]["state"] == "failed");
     write(&node, "load.sh", "true");
-    assert!(rerun(&node, "", false).contains("this uses the same files as run 1; `--upload PATH`"));
+    let said = rerun_of(&node, "1", "", false);
+    assert!(said.contains("this uses the same files as run 1; `--upload PATH`"), "{said}");
     assert!(rerun(&node, "--file j.yaml", true).contains("does not repair the tick of run 2"));
     done(line(&node, "apply j.yaml"));
     let latest = line(&node, "rerun --failed --latest 1");
