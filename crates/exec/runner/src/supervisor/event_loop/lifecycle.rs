@@ -193,12 +193,13 @@ impl EventLoop {
     }
 
     /// Says once that the output is complete, because background processes may delay the end for months.
-    fn report_printed(&mut self, key: usize) {
+    pub(super) fn report_printed(&mut self, key: usize) {
         let Some(running) = self.running.get(key) else { return };
         let is_complete = running.termination.is_in_background() && running.pipes_ended();
         if is_complete && running.output_bytes > 0 && !running.has_printed {
             running.has_printed = true;
             self.daemon.send(Event::Started(running.started()));
+            self.daemon.flush_soon();
         }
     }
 

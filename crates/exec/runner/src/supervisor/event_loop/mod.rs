@@ -264,6 +264,7 @@ impl EventLoop {
             Token::Pipe { pipe_index, key, generation } => {
                 if self.running.get(key).is_some_and(|running| running.generation == generation) {
                     self.read_pipe(key, pipe_index);
+                    self.report_printed(key);
                     self.advance_if_ending(key);
                 }
             }
