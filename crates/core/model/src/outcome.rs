@@ -3,7 +3,6 @@
 //! An outcome states observed facts. [`Outcome::state`] is the only place that derives a final
 //! state from them.
 
-use crate::Checkpoint;
 use crate::rare::Rare;
 use crate::results::Results;
 use crate::state::TaskState;
@@ -11,6 +10,9 @@ use crate::usage::{Oom, Usage};
 
 /// The last line on the stderr of an attempt whose exit code says nothing about the work that was cut short.
 pub const LEFTOVERS_ENDED: &str = "windlass: processes that the task had left running were ended; `wait` for them if their work matters\n";
+
+/// The answer to a request for a checkpoint.
+pub(crate) const CHECKPOINT_EXIT_CODE: u8 = 85;
 
 /// How an attempt ended, as observed from outside.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -245,7 +247,7 @@ impl Outcome {
     /// memory, its state is not trusted.
     pub fn has_saved_at_timeout(&self) -> bool {
         self.stopped.is_some_and(StopCause::is_timeout)
-            && self.ending == Ending::Exited { code: Checkpoint::EXIT_CODE.into() }
+            && self.ending == Ending::Exited { code: CHECKPOINT_EXIT_CODE.into() }
             && !self.exceeded_memory()
     }
 

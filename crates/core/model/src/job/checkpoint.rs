@@ -14,7 +14,7 @@ pub struct Checkpoint {
 
 impl Checkpoint {
     /// The exit code that says "run me again from here", as in HTCondor.
-    pub const EXIT_CODE: u8 = 85;
+    pub const EXIT_CODE: u8 = crate::outcome::CHECKPOINT_EXIT_CODE;
     /// The variable with the directory.
     pub const VARIABLE: &str = "WINDLASS_CHECKPOINT";
     /// The shortest interval, in milliseconds.

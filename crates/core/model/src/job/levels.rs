@@ -18,6 +18,10 @@ impl JobSpec {
         }
         self.tasks.iter().map(TaskSpec::level).max().unwrap_or(level::ANY)
     }
+
+    /// The record level at which its expected files can be stored. The user has not asked for them, so a lower level
+    /// is no reason to refuse the job.
+    pub const LEVEL_OF_EXPECTED_FILES: u32 = level::SAFE_DEFAULTS;
 }
 
 impl TaskSpec {

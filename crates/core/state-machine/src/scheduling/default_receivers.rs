@@ -10,7 +10,7 @@ use model::{
 };
 use proto::record::Webhook;
 
-use super::dispatch::{alert_of_end, enqueue};
+use super::messages::{alert_of_end, enqueue};
 use super::{Scheduler, failed_keys};
 use crate::context::Context;
 use crate::jobs::{FailedTick, JobHealth};

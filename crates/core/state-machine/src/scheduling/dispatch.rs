@@ -6,10 +6,11 @@ use model::definition::{Alert, AlertKind, AlertTarget};
 use model::job::alerts::{AlertAuthor, CHAIN_MAX};
 use model::{
     Actor, Cause, JobDefinition, JobId, JobSpec, Moment, Period, RunId, SecretRef, Source,
-    TaskPosition, TaskSpec, TaskState, instant, level,
+    TaskPosition, TaskSpec, instant, level,
 };
 use proto::record::Webhook;
 
+use super::messages::{alert_of_end, enqueue};
 use super::{default_receivers, with_authors_rights};
 use crate::access;
 use crate::context::Context;
@@ -32,16 +33,6 @@ pub(super) struct Outgoing<'a> {
     pub(super) period: Period,
     /// The parameters of that tick, or of its run.
     pub(super) params: &'a [(String, String)],
-}
-
-/// The alert that the end of a run raises. One that was canceled says nothing about its job.
-pub(super) fn alert_of_end(run: RunId, last: &Run) -> Option<(AlertKind, String)> {
-    let verdict = last.verdict();
-    match verdict.state {
-        TaskState::Succeeded => Some((AlertKind::Succeeded, format!("run {run} succeeded"))),
-        state if state == TaskState::Canceled || last.canceled.is_some() => None,
-        _ => Some((AlertKind::Failed, format!("run {run} {}", verdict.summary))),
-    }
 }
 
 /// Raises the alerts that a run has itself.
@@ -170,17 +161,6 @@ pub(crate) fn job_failed(
 
 fn id_of(job: &JobSpec) -> Option<JobId> {
     JobId::new(&job.namespace, &job.name).as_str().parse().ok()
-}
-
-/// Lets a message wait for the leader.
-pub(crate) fn enqueue(state: &mut State, webhook: &Webhook) -> Result<(), String> {
-    let webhooks = &mut state.webhooks;
-    if !webhooks.has_room(webhook) {
-        return Err("too many alerts wait for their delivery".to_owned());
-    }
-    webhooks.last_id += 1;
-    webhooks.insert(Webhook { id: webhooks.last_id, ..webhook.clone() });
-    Ok(())
 }
 
 impl Outgoing<'_> {

@@ -18,6 +18,7 @@ pub(crate) mod default_receivers;
 mod dispatch;
 mod dropped;
 mod failed_keys;
+mod messages;
 mod overlap;
 mod pause;
 mod restate;
@@ -42,8 +43,9 @@ use crate::jobs::{JobVersion, PendingTick, Schedule, TickSpans};
 use crate::state::State;
 use crate::{each_node, new_run};
 
-pub(crate) use dispatch::{enqueue, job_failed};
+pub(crate) use dispatch::job_failed;
 pub(crate) use dropped::cancel_backfill;
+pub(crate) use messages::enqueue;
 pub(crate) use restate::{check_restated, restate};
 pub(crate) use results::{
     follow_rights, mark_restored, pause_unauthorized, rerun_created, settle_all, tell_output,

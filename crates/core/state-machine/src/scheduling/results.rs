@@ -9,6 +9,7 @@ use model::{
 };
 use proto::record::Rerun;
 
+use super::messages::alert_of_end;
 use super::{Scheduler, default_receivers, dispatch, failed_keys, waits};
 use crate::context::Context;
 use crate::event::Event;
@@ -301,7 +302,7 @@ impl Scheduler<'_> {
             return false;
         };
         let tick_ms = pending.tick.at_ms;
-        let alert = dispatch::alert_of_end(run, last);
+        let alert = alert_of_end(run, last);
         if matches!(alert, Some((AlertKind::Failed, _))) && self.context.level >= level::REPAIRS {
             self.schedule.note_failure(pending, Some(run));
         }

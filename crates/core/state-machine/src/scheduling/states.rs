@@ -9,7 +9,8 @@ use model::definition::AlertKind;
 use model::{Actor, Cause, Moment, RunId, TickOutcome, TickResult, TickState, Trigger, level};
 use proto::record::{DueTick, TickRun};
 
-use super::{Scheduler, dispatch};
+use super::Scheduler;
+use super::messages::alert_of_end;
 use crate::jobs::{Neighbors, PendingTick, TickSpan};
 use crate::run::Run;
 
@@ -66,7 +67,7 @@ impl Scheduler<'_> {
             None => return,
         };
 
-        let result = match dispatch::alert_of_end(run, last) {
+        let result = match alert_of_end(run, last) {
             Some((AlertKind::Succeeded, _)) if ended.is_stale => TickResult::Stale,
             Some((AlertKind::Succeeded, _)) => TickResult::Succeeded,
             Some(_) => TickResult::Failed,

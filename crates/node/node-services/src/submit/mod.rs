@@ -205,7 +205,7 @@ impl Submissions<'_> {
         let begun_us = self.is_traced.then(system::now_us);
         // Control nodes of the previous release would lose them, and so differ from the others.
         if spec.has_expected_files()
-            && self.state.applied_view().state.level() < model::level::SAFE_DEFAULTS
+            && self.state.applied_view().state.level() < JobSpec::LEVEL_OF_EXPECTED_FILES
         {
             spec.remove_expected_files();
         }
