@@ -143,9 +143,9 @@ impl Work {
         }
         if let Some(tree) = tree {
             task["files"] = json!([{ "tree": tree }]);
-            task["artifacts"] = json!(["in", "out"]);
+            task["artifacts"] = json!(["out"]);
             // What tells the changes has to outlast a restart of the daemon, or the attempt is lost.
-            task["optional_artifacts"] = json!(["@changed"]);
+            task["optional_artifacts"] = json!(["in", "@changed"]);
         }
         json!({ "tasks": [task] })
     }
