@@ -1,5 +1,6 @@
 //! Raises the alerts of a schedule, and remembers those that have not reached their receivers.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::definition::{AlertKind, AlertTarget};
@@ -52,6 +53,22 @@ impl Scheduler<'_> {
         self.send(others, AlertKind::Missed, tick, None, summary);
     }
 
+    /// Sends the `failed` messages when the cluster is about to pause the schedule for its author's rights. The ticks
+    /// of the pause raise only `missed`, for which few jobs have a receiver. It starts no job: no run has failed.
+    pub(super) fn tell_of_pause(&mut self, reason: &str) {
+        let has_ticks = self.schedule.next_ms.is_some() || self.schedule.queued().next().is_some();
+        if !has_ticks || self.context.level < level::JOB_HEALTH {
+            return;
+        }
+
+        // The next tick is at 0 until the leader has looked at a new schedule.
+        let next_ms = self.schedule.next_ms.filter(|next_ms| *next_ms > 0);
+        let tick = self.moment(next_ms.unwrap_or(self.context.now_ms));
+        let targets = self.message_receivers(&[AlertKind::Failed]);
+        let summary = format!("the schedule is paused: {reason}");
+        self.send(targets, AlertKind::Failed, tick, None, summary);
+    }
+
     /// Whether a tick has failed, or has not run although the schedule existed.
     pub(super) fn needs_repair(&self, tick_ms: u64) -> bool {
         match self.result_of_tick(tick_ms) {
@@ -92,6 +109,15 @@ impl Scheduler<'_> {
     fn receivers(&self, kind: AlertKind) -> Vec<AlertTarget> {
         let wanted = self.definition.alerts_of(self.spec()).filter(|wanted| wanted.on == kind);
         wanted.map(|wanted| wanted.target.clone()).collect()
+    }
+
+    /// Those that get messages of any of these kinds, each once.
+    fn message_receivers(&self, kinds: &[AlertKind]) -> Vec<AlertTarget> {
+        let alerts = self.definition.alerts_of(self.spec());
+        let wanted = alerts.filter(|alert| kinds.iter().any(|kind| alert.is_message_for(*kind)));
+        let by_name: BTreeMap<_, _> =
+            wanted.map(|alert| (alert.target.receiver(), &alert.target)).collect();
+        by_name.into_values().cloned().collect()
     }
 
     fn send(

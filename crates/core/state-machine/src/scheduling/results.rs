@@ -252,8 +252,10 @@ fn pause_all(
     because: &Cause,
 ) {
     for position in (0..job.schedules.len()).filter(|at| job.schedules[*at].paused.is_none()) {
-        let because = because.clone();
-        Scheduler::with(state, context, id, position, |scheduler| scheduler.pause(because));
+        Scheduler::with(state, context, id, position, |scheduler| {
+            scheduler.tell_of_pause(&because.reason);
+            scheduler.pause(because.clone());
+        });
     }
 }
 

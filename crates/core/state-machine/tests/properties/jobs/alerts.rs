@@ -190,3 +190,25 @@ fn a_schedule_remembers_each_receiver_that_its_last_alert_has_not_reached() {
         assert!(world.schedule().undelivered.is_empty(), "older batches replay as they were");
     }
 }
+
+#[test]
+fn a_pause_for_the_authors_rights_sends_the_failed_messages_and_starts_no_job() {
+    for (level, is_paused, expected) in
+        [(level::HIGHEST, false, 1), (level::HIGHEST, true, 0), (level::JOB_HEALTH - 1, false, 0)]
+    {
+        let alerts = vec![webhook(Failed), start(Failed, "page")];
+        let mut world = World::with_job(&job("page"));
+        world.accept(create_token(0, 0));
+        world.accept(apply_with("t0", &nightly(|schedule| schedule.alerts = alerts)));
+        world.accept(set_paused(is_paused));
+        world.apply_at(level, revoke_token(0), (1, 1));
+
+        let messages = Vec::from_iter(world.state.webhooks().after(0));
+        assert_eq!(messages.len(), expected, "{messages:?}");
+        for message in messages {
+            assert_eq!(message.kind, "failed");
+            assert!(message.summary.starts_with("the schedule is paused: the token `n0`"));
+        }
+        assert!(world.live_runs().is_empty());
+    }
+}

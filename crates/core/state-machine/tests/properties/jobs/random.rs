@@ -56,6 +56,9 @@ fn version(policy: usize, flavor: u8) -> Kind {
         schedule.deadline = Some(Deadline::After(2_000));
         let target = AlertTarget::Job("nightly".parse().unwrap());
         schedule.alerts = vec![webhook(AlertKind::Missed), Alert::new(AlertKind::Failed, target)];
+        if flavor & 4 > 0 {
+            schedule.alerts.push(webhook(AlertKind::Failed));
+        }
     });
     if flavor & 2 > 0 {
         definition.job.tasks[0].locks = [("db".to_owned(), 1)].into_iter().collect();
@@ -100,6 +103,20 @@ fn check_overlap(world: &World, step: &JobStep, last_run: model::RunId) {
     );
 }
 
+/// Whether the schedule is paused for the token of its author.
+fn lacks_rights(world: &World) -> bool {
+    let pause = world.nightly().and_then(|job| job.schedules[0].paused.as_deref());
+    pause.is_some_and(state_machine::Pause::is_for_token)
+}
+
+/// Checks that a message after `last_id` tells of a pause, unless the job has no room for more.
+fn check_pause_is_told(world: &World, last_id: u64) {
+    let webhooks = world.state.webhooks();
+    let is_told =
+        webhooks.after(last_id).any(|one| one.summary.starts_with("the schedule is paused"));
+    assert!(is_told || webhooks.after(0).count() >= 100, "{:?}", world.events);
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 100, ..ProptestConfig::default() })]
 
@@ -114,6 +131,8 @@ proptest! {
         let mut next = 1;
         for step in steps {
             let (held, last_run) = (world.state.locks().held("db"), world.state.last_run());
+            let had_rights = !lacks_rights(&world);
+            let last_id = world.state.webhooks().after(0).map(|one| one.id).max().unwrap_or(0);
             if let JobStep::Other(step) = &step {
                 world.step(step.clone());
             } else if let Some((kind, ticks)) = command(&world, &step, next)
@@ -124,6 +143,9 @@ proptest! {
             let locks = world.state.locks();
             prop_assert!(locks.held("db") <= held.max(locks.size("db")));
             check_overlap(&world, &step, last_run);
+            if had_rights && lacks_rights(&world) {
+                check_pause_is_told(&world, last_id);
+            }
         }
         prop_assert_eq!(rendered(&restored(&world.state, 100)), rendered(&world.state));
         world.accept(set_lock("db", 100));
