@@ -34,6 +34,7 @@ pub(crate) fn record(state: &mut State, context: &mut Context, record: &RecordTi
             record_ticks(scheduler, due, ticks, tracks_spent);
             scheduler.expire_waits(record.now_ms);
             scheduler.check_deadlines(record.now_ms);
+            scheduler.check_backlog();
         });
     }
     Answer::Done

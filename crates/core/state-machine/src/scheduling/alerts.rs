@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use model::definition::{AlertKind, AlertTarget};
-use model::{Moment, Period, RunId, Source, TickResult, Trigger, level};
+use model::definition::{AlertKind, AlertTarget, Overlap};
+use model::{Moment, Period, RunId, Source, TickResult, Trigger, level, text};
 use proto::record::{Undelivered, Webhook};
 
 use super::Scheduler;
@@ -12,6 +12,9 @@ use super::dispatch::Outgoing;
 use crate::event::{Event, RaisedAlert};
 use crate::jobs::PendingTick;
 use crate::run::Run;
+
+/// From this age on, a run for which ticks wait may hang. A younger one may only be slower than a frequent schedule.
+const LONG_RUN_MS: u64 = 3_600_000;
 
 impl Scheduler<'_> {
     /// Raises an alert that something has gone wrong, or is right again.
@@ -67,6 +70,50 @@ impl Scheduler<'_> {
         let targets = self.message_receivers(&[AlertKind::Failed]);
         let summary = format!("the schedule is paused: {reason}");
         self.send(targets, AlertKind::Failed, tick, None, summary);
+    }
+
+    /// Raises `late` once for a run that lets ticks pile up. With `queue_all` no tick is missed until the queue is
+    /// full, which takes months for a daily job. One tick that waits is what the policy asks for, and a deadline says
+    /// by itself what is late.
+    pub(crate) fn check_backlog(&mut self) {
+        let is_watched = self.context.level >= level::JOB_HEALTH
+            && matches!(self.spec().overlap, Overlap::QueueAll(_))
+            && self.spec().deadline.is_none()
+            && self.schedule.paused.is_none();
+        if !is_watched {
+            return;
+        }
+        let Some(&(run, _)) = self.schedule.active.front() else { return };
+        let Some(since_ms) = self.state.run(run).map(|of| of.submitted_ms) else { return };
+        let age_ms = self.context.now_ms.saturating_sub(since_ms);
+        if age_ms < LONG_RUN_MS {
+            return;
+        }
+
+        // Older ticks are a backlog that the run works off.
+        let queued = self.schedule.blocked.iter().chain(self.schedule.waiting.iter());
+        let behind = queued.map(|pending| pending.tick).filter(|tick| tick.at_ms > since_ms);
+        let behind = Vec::from_iter(behind);
+        let Some(&first) = behind.iter().min_by_key(|tick| tick.at_ms) else { return };
+        if behind.len() < 2 || self.schedule.alerted_tick_ms >= first.at_ms {
+            return;
+        }
+
+        let age = text::duration_ms(age_ms);
+        let outline =
+            format!("run {run} has not ended after {age}, and {} ticks wait for it", behind.len());
+        self.raise(AlertKind::Late, first, Some(run), outline.clone());
+        if self.sends_messages(AlertKind::Late) {
+            return;
+        }
+
+        // Without a deadline, few jobs have a receiver for `late`.
+        let others = self.message_receivers(&[AlertKind::Missed, AlertKind::Failed]);
+        if others.is_empty() {
+            self.tell_default_receivers(AlertKind::Late, first, Some(run), outline);
+        } else {
+            self.send(others, AlertKind::Late, first, Some(run), outline);
+        }
     }
 
     /// Whether a tick has failed, or has not run although the schedule existed.

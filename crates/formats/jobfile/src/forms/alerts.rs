@@ -19,7 +19,7 @@ pub(super) struct Alerts {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Vec<json::Receiver>)]
     missed: Option<Receivers>,
-    /// No run of a tick has succeeded by the `deadline`.
+    /// No run of a tick has succeeded by the `deadline`. Without one, ticks pile up behind a run with `queue_all`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Vec<json::Receiver>)]
     late: Option<Receivers>,

@@ -239,7 +239,9 @@ impl Schedule {
         };
 
         let has_late_alert = schedule.alerts.iter().any(|alert| alert.on == AlertKind::Late);
-        if has_late_alert && schedule.deadline.is_none() && !fields.is_left_out("deadline") {
+        let can_be_late =
+            schedule.deadline.is_some() || matches!(schedule.overlap, Overlap::QueueAll(_));
+        if has_late_alert && !can_be_late && !fields.is_left_out("deadline") {
             let problem =
                 format!("needs a `deadline`, which schedule `{}` does not have", schedule.name);
             fields.faults.add_at_key(&format!("{}on.late", fields.path), &problem, None);

@@ -25,7 +25,7 @@ named_enum! {
     AlertKind {
         /// A tick did not run.
         Missed = "missed",
-        /// No run of a tick has succeeded by its deadline.
+        /// No run of a tick has succeeded by its deadline, or ticks pile up behind a run.
         Late = "late",
         /// A run has failed.
         Failed = "failed",

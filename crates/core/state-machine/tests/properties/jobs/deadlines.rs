@@ -161,3 +161,27 @@ fn a_rerun_counts_for_a_schedule_that_has_moved() {
     world.end(2, SUCCESS);
     assert!(world.nightly().unwrap().schedules[1].deadlines.is_empty());
 }
+
+#[test]
+fn ticks_that_pile_up_behind_a_run_are_late_for_whoever_hears_of_trouble() {
+    for (kinds, told) in
+        [(vec![Failed], "failed"), (vec![Missed], "missed"), (vec![Late, Failed], "late")]
+    {
+        let mut world = World::with_job(&nightly(|schedule| {
+            schedule.overlap = Overlap::QueueAll(100);
+            schedule.alerts = kinds.into_iter().map(webhook).collect();
+        }));
+        let ticks = [(1, None), (7_200, None), (7_201, Some((7_200, Late))), (7_202, None)];
+        for (second, alert) in ticks {
+            world.time_ms = second * 1_000;
+            world.tick([second]);
+            assert_eq!(world.raised(), Vec::from_iter(alert), "at {second}");
+        }
+
+        let messages = Vec::from_iter(world.state.webhooks().after(0));
+        let [one] = messages[..] else { panic!("{messages:?}") };
+        assert!(one.kind == "late" && one.run == 1 && one.url.ends_with(told), "{one:?}");
+        world.end(1, SUCCESS);
+        assert_eq!(world.raised(), [(1, Recovered)]);
+    }
+}

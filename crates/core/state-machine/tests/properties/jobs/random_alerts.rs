@@ -1,5 +1,6 @@
 //! Random ticks, ends and pauses of a job, compared with a naive account of the alerts that are owed: for
-//! output, for failed and replaced runs, and to a default receiver, which hears of the job once an hour.
+//! output, for failed and replaced runs, for ticks that pile up, and to a default receiver, which hears of the job
+//! once an hour.
 
 use std::collections::BTreeSet;
 
@@ -40,8 +41,8 @@ fn alert_step() -> impl Strategy<Value = AlertStep> {
 }
 
 fn overlap() -> impl Strategy<Value = Overlap> {
-    use Overlap::{Allow, QueueOne, Replace, Skip, Terminate};
-    prop::sample::select(vec![Allow, Skip, QueueOne, Replace, Terminate])
+    use Overlap::{Allow, QueueAll, QueueOne, Replace, Skip, Terminate};
+    prop::sample::select(vec![Allow, Skip, QueueOne, QueueAll(100), Replace, Terminate])
 }
 
 /// A world with one job, and what its receivers should have heard.
@@ -56,6 +57,8 @@ struct Audience {
     failures: u32,
     /// The runs in a row that a tick has replaced.
     replaced: u32,
+    /// The runs behind which ticks have piled up.
+    late: BTreeSet<RunId>,
     /// The number of messages that have been checked.
     messages: usize,
     /// The alerts that the default receiver has neither got nor been given the number of.
@@ -70,9 +73,11 @@ impl Audience {
     fn step(&mut self, step: AlertStep) {
         match step {
             AlertStep::Tick => {
-                let second = self.world.schedule().until_ms / 1_000 + 1;
+                let second = self.world.schedule().until_ms.max(self.world.time_ms) / 1_000 + 1;
+                self.world.time_ms = second * 1_000;
                 let ticks = vec![due(second, Trigger::Schedule)];
                 self.apply(self.world.proposal(second * 1_000, ticks));
+                self.check_backlog();
             }
             AlertStep::Place => {
                 if let Some(kind) = place(&self.world.state, 0, 0, 1, false, false) {
@@ -143,6 +148,26 @@ impl Audience {
         }
         assert_eq!(raised, failed, "the runs that raise `failed`");
         assert_eq!(Vec::from_iter(own.iter().map(|one| (one.kind.as_str(), one.run))), printed);
+    }
+
+    /// A run that is an hour old raises `late` once, when two ticks that have come since wait for it.
+    fn check_backlog(&mut self) {
+        let schedule = self.world.schedule();
+        let state = &self.world.state;
+        let holds_up_ticks = |run: &RunId| {
+            let since_ms = state.run(*run).unwrap().submitted_ms;
+            let behind = schedule.queued().filter(|pending| pending.tick.at_ms > since_ms);
+            behind.count() >= 2 && state.time_ms() >= since_ms + HOUR_MS
+        };
+        let runs = schedule.active.iter().map(|(run, _)| *run).filter(holds_up_ticks);
+        let expected = Vec::from_iter(runs.filter(|run| !self.late.contains(run)));
+
+        let raised = self.world.events.iter().filter_map(|event| match event {
+            Event::Alert(alert) if alert.kind == AlertKind::Late => alert.run,
+            _ => None,
+        });
+        assert_eq!(Vec::from_iter(raised), expected, "the runs that raise `late`");
+        self.late.extend(expected);
     }
 
     /// Returns whether the end of this run is one failure or one replacement too many.
