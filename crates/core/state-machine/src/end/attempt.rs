@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use model::{
-    Attempt, Cause, Element, ItemList, Outcome, ParentEnd, RangeSet, RunId, StopCause, TaskSpec,
-    TaskState, level,
+    Actor, Attempt, Cause, Element, ItemList, Outcome, ParentEnd, RangeSet, RunId, StopCause,
+    TaskSpec, TaskState, level,
 };
 
 use super::accounts::{note_run_time, occupancy, release};
@@ -88,7 +88,10 @@ pub(super) fn end(
         update_checkpoint(spec, task, ordinal, &live, verdict, &outcome, context.level);
     }
     match verdict {
-        Verdict::Final(state) => finish_element(spec, task, ordinal, state, &outcome),
+        Verdict::Final(state) => {
+            let because = because.as_deref();
+            finish_element(spec, task, ordinal, state, &outcome, because, context.level);
+        }
         Verdict::Retry { failures, losses, delay_ms } => {
             let due_ms = due_ms(context.now_ms, delay_ms);
             let retry = RetryState {
@@ -148,10 +151,12 @@ fn finish_element(
     ordinal: u32,
     state: TaskState,
     outcome: &Outcome,
+    because: Option<&Cause>,
+    level: u32,
 ) {
     task.add_ended(state, 1);
     if state.is_unsuccessful() {
-        task.record_failure(failure(ordinal, state, outcome), spec.gang.is_some());
+        task.record_failure(failure(ordinal, state, outcome, because, level), spec.gang.is_some());
     }
 }
 
@@ -325,7 +330,30 @@ fn due_ms(now_ms: u64, delay_ms: u64) -> u64 {
     }
 }
 
-fn failure(ordinal: u32, state: TaskState, outcome: &Outcome) -> Failure {
+/// For an element that is lost with its node, the summary says what happened to the node. The outcome would mislead:
+/// it may be exit code 0, or say that processes are gone which nobody can see.
+fn failure(
+    ordinal: u32,
+    state: TaskState,
+    outcome: &Outcome,
+    because: Option<&Cause>,
+    level: u32,
+) -> Failure {
+    // The reason of a stop for a checkpoint only says why one was requested.
+    let is_lost = level >= level::SAFE_DEFAULTS
+        && state == TaskState::Lost
+        && outcome.stopped != Some(StopCause::Checkpoint);
+    let description = match because {
+        Some(because) if is_lost && is_about_node(because) => {
+            format!("{:.200}", because.reason.replace(char::is_control, " "))
+        }
+        _ => outcome.describe(),
+    };
     let exit_code = outcome.failure_code(state);
-    Failure { ordinal, exit_code, summary: format!("{state}: {}", outcome.describe()) }
+    Failure { ordinal, exit_code, summary: format!("{state}: {description}") }
+}
+
+fn is_about_node(because: &Cause) -> bool {
+    use Actor::{Down, Drain, Lease, NodeLost, NodeRemoved, SupervisorLost};
+    matches!(because.actor, Down | Drain | Lease | NodeLost | NodeRemoved | SupervisorLost)
 }

@@ -6,7 +6,7 @@ use model::{RunId, SecretRef, level};
 use proto::record::{EndWebhook, FailWebhook, command::Kind};
 
 use super::support::*;
-use crate::steps::{create_token, report, revoke_token};
+use crate::steps::{create_token, lose, report, revoke_token};
 use crate::world::{World, rendered, restored};
 
 fn start(on: AlertKind, job: &str) -> Alert {
@@ -210,5 +210,21 @@ fn a_pause_for_the_authors_rights_sends_the_failed_messages_and_starts_no_job() 
             assert!(message.summary.starts_with("the schedule is paused: the token `n0`"));
         }
         assert!(world.live_runs().is_empty());
+    }
+}
+
+#[test]
+fn the_alert_of_a_lost_run_says_what_happened_to_its_node() {
+    for (level, words) in [
+        (level::HIGHEST, "run 1 lost: node "),
+        (level::SAFE_DEFAULTS - 1, "run 1 lost: its processes"),
+    ] {
+        let mut definition = nightly(|_| ());
+        definition.job.tasks[0].on_lost = model::OnLost::Fail;
+        let mut world = World::with_job(&definition);
+        world.tick([1]);
+        world.place(1, 1);
+        world.apply_at(level, lose(&world.state, 0, false).unwrap(), (1, 1));
+        assert!(world.alerts[0].summary.starts_with(words), "{:?}", world.alerts);
     }
 }
