@@ -1,43 +1,66 @@
 //! Finds the work for which the cluster has no node, however long it waits.
 //!
 //! A node that is only lost, drained or degraded still counts here, since it is expected back. Only
-//! [`unattended`] does not wait for that.
+//! [`runs`] limits the wait for that.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{Actor, JobId, JobSpec, NodeId, RunId, TaskSpec};
-use state_machine::{Demand, Misfit, Node, Room, Run, State};
+use model::{JobId, JobSpec, NodeId, RunId, TaskSpec};
+use state_machine::{Demand, Misfit, Node, Room, Run, Shape, State};
 
 /// How many of the oldest tasks of a shape are read. The leader asks every few seconds.
 const TASKS_PER_SHAPE_MAX: usize = 100;
 
-/// Runs that a trigger or an alert has started, with a task that was ready by `ready_by_ms` and that no node would
-/// take now, even if it were empty. Nobody watches those, and no later tick is missed for them.
-pub fn unattended(state: &State, ready_by_ms: u64) -> BTreeSet<RunId> {
+/// What keeps a run from starting until somebody acts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Lack {
+    /// The nodes would not take a task, even if they were empty.
+    Nodes,
+    /// The owner's quota would not allow a task, even if nothing else of theirs ran.
+    Quota,
+}
+
+/// Runs with a task that was ready by `by_ms`, and that no end of other work would let start. A node that still took
+/// work after `by_ms` is expected back, so that its reboot strands no run that has long waited for room.
+pub fn runs(state: &State, by_ms: u64) -> BTreeMap<RunId, Lack> {
     let is_overdue = |&&(id, task): &&(RunId, model::TaskPosition)| {
-        state.run(id).is_some_and(|run| {
-            matches!(Actor::parse(&run.spec.actor), Actor::Schedule | Actor::Watch | Actor::Webhook)
-                && run.spec.source.as_ref().is_none_or(|source| source.tick_ms == 0)
-                && run.ready_ms(task).is_some_and(|ready_ms| ready_ms <= ready_by_ms)
-        })
+        let ready_ms = state.run(id).and_then(|run| run.ready_ms(task));
+        ready_ms.is_some_and(|ready_ms| ready_ms <= by_ms)
     };
 
-    let mut runs = BTreeSet::new();
-    // A task on each node has its own limit for nodes that are absent.
-    for (shape, tasks) in state.queue().shapes().filter(|(shape, _)| shape.each_node.is_none()) {
-        let demand = Demand::of(shape);
-        let takes_it = |node: &Node| {
-            (node.takes_work() || (demand.allows_drained() && node.is_only_drained()))
-                && Room::empty(node).fit(&demand, 1).is_ok()
-        };
-        if !state.nodes().values().map(|node| &**node).any(takes_it)
-            && crate::pools::suitable(state, demand).next().is_none()
-        {
-            let oldest = tasks.by_age().keys().take(TASKS_PER_SHAPE_MAX);
-            runs.extend(oldest.filter(is_overdue).map(|(id, _)| *id));
-        }
+    let mut runs = BTreeMap::new();
+    for (shape, tasks) in state.queue().shapes() {
+        let Some(lack) = lack_of(state, shape, by_ms) else { continue };
+        let oldest = tasks.by_age().keys().take(TASKS_PER_SHAPE_MAX);
+        runs.extend(oldest.filter(is_overdue).map(|(id, _)| (*id, lack)));
     }
     runs
+}
+
+fn lack_of(state: &State, shape: &Shape, by_ms: u64) -> Option<Lack> {
+    let demand = Demand::of(shape);
+    let quota = state.sharing().quota(&shape.owner);
+    if quota.is_some_and(|quota| quota.check_alone(&demand.amounts(), shape.at_once()).is_err()) {
+        return Some(Lack::Quota);
+    }
+    // A task on each node has its own limit for nodes that are absent.
+    if shape.each_node.is_some() || crate::pools::suitable(state, demand).next().is_some() {
+        return None;
+    }
+
+    let is_available = |node: &&Node| {
+        node.takes_work()
+            || node.unavailable_since_ms > by_ms
+            || (demand.allows_drained() && node.is_only_drained())
+    };
+    let mut missing = shape.at_once().max(1);
+    for node in state.nodes().values().map(|node| &**node).filter(is_available) {
+        missing = missing.saturating_sub(Room::empty(node).fit(&demand, missing).unwrap_or(0));
+        if missing == 0 {
+            return None;
+        }
+    }
+    Some(Lack::Nodes)
 }
 
 /// The registered jobs that are pinned to nodes which are not in the cluster, by the names that they use for those.

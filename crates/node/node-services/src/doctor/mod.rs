@@ -14,6 +14,7 @@ mod network;
 mod receivers;
 mod restores;
 mod schedules;
+mod stranded;
 mod tokens;
 mod triggers;
 mod vitals;
@@ -155,7 +156,7 @@ fn examine_nodes(evidence: &Evidence) -> Findings {
     // A rehearsal has no workers and no ticks.
     if evidence.leader.is_some() && !evidence.view.state.is_rehearsal() {
         workers::check(evidence, &mut found);
-        triggers::check_runs(evidence, &mut found);
+        stranded::check(evidence, &mut found);
     }
     restores::check(evidence, &mut found);
     cluster::check(evidence, &mut found);

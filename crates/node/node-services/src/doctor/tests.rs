@@ -28,7 +28,11 @@ fn id(name: char) -> NodeId {
 }
 
 fn apply(view: &mut View, incarnation: u32, kind: Kind) {
-    let header = Some(Header { level: level::HIGHEST, incarnation, ..Header::default() });
+    apply_at(view, incarnation, 0, kind);
+}
+
+fn apply_at(view: &mut View, incarnation: u32, time_ms: u64, kind: Kind) {
+    let header = Some(Header { level: level::HIGHEST, incarnation, time_ms, ..Header::default() });
     let commands = vec![Command { kind: Some(kind) }];
     let index = view.state.applied() + 1;
     view.state.apply(index, (0, 0), &Batch { header, commands });
@@ -170,24 +174,65 @@ fn drains_are_a_problem_once_no_node_takes_work() {
     }
 }
 
+/// Submits a task of `ann` that needs all of b.
+fn submit_to_b(actor: &str) -> Kind {
+    let mut task = model::TaskSpec::new(vec!["true".to_owned()]);
+    task.nodes.names = vec!["b".to_owned()];
+    task.resources = Resources { cpu_milli: 1000, memory_bytes: 0 };
+    let (owner, actor) = ("ann".to_owned(), actor.to_owned());
+    let job = model::JobSpec { owner, actor, tasks: vec![task], ..Default::default() };
+    let job = proto::encode_job(&job);
+    Kind::SubmitJob(proto::record::SubmitJob { job, ..Default::default() })
+}
+
+fn drain_b() -> Kind {
+    Kind::DrainNode(DrainNode { node_id: id('b').to_bytes(), ..DrainNode::default() })
+}
+
+fn limit_cpus(cpu_milli: u64) -> Kind {
+    let quota = Some(model::Quota { cpu_milli: Some(cpu_milli), ..Default::default() }.into());
+    let set = proto::record::SetQuota { owner: "ann".into(), quota, ..Default::default() };
+    Kind::SetQuota(set.into())
+}
+
 #[test]
-fn a_run_of_a_trigger_that_only_a_drained_node_suits_is_a_problem() {
-    for (actor, expected) in [
-        (model::Actor::Webhook.to_string(), &["runs_stranded", "nodes_drained"][..]),
-        ("user:ann".to_owned(), &["nodes_drained"][..]),
-    ] {
+fn any_run_that_only_a_drained_node_suits_is_a_problem() {
+    for actor in [model::Actor::Webhook, model::Actor::Schedule, model::Actor::parse("user:ann")] {
         let mut evidence = healthy();
-        let mut task = model::TaskSpec::new(vec!["true".to_owned()]);
-        task.nodes.names = vec!["b".to_owned()];
-        let job = model::JobSpec { actor, tasks: vec![task], ..Default::default() };
-        let submit =
-            proto::record::SubmitJob { job: proto::encode_job(&job), ..Default::default() };
-        apply(Arc::make_mut(&mut evidence.view), 1, Kind::SubmitJob(submit));
+        apply(Arc::make_mut(&mut evidence.view), 1, submit_to_b(&actor.to_string()));
         assert_finds(&evidence, &[]);
 
-        let drain = DrainNode { node_id: id('b').to_bytes(), ..DrainNode::default() };
-        apply(Arc::make_mut(&mut evidence.view), 1, Kind::DrainNode(drain));
-        assert_finds(&evidence, expected);
+        apply(Arc::make_mut(&mut evidence.view), 1, drain_b());
+        assert_finds(&evidence, &["runs_stranded", "nodes_drained"]);
+    }
+}
+
+#[test]
+fn a_run_is_stranded_by_a_long_drain_or_a_lowered_quota_and_not_by_a_reboot() {
+    let submit = || submit_to_b("user:ann");
+    // Each command has the number of minutes that have passed since.
+    for (commands, expected) in [
+        ([(90, submit()), (61, drain_b())], Some("no node can take it")),
+        ([(90, submit()), (59, drain_b())], None),
+        ([(90, drain_b()), (59, submit())], None),
+        ([(61, submit()), (1, limit_cpus(999))], Some("quota")),
+        ([(59, submit()), (1, limit_cpus(999))], None),
+        ([(61, submit()), (1, limit_cpus(1000))], None),
+    ] {
+        let mut evidence = healthy();
+        for (minutes, kind) in commands {
+            let time_ms = (NOW_S - minutes * 60) * 1000;
+            apply_at(Arc::make_mut(&mut evidence.view), 1, time_ms, kind);
+        }
+
+        let troubles = examine(&evidence).into_troubles(&evidence);
+        let found = &troubles[&(Trouble::RunsStranded, "cluster".to_owned())];
+        match expected {
+            Some(words) => {
+                assert!(found.as_ref().is_err_and(|text| text.contains(words)), "{found:?}")
+            }
+            None => assert!(found.is_ok(), "{found:?}"),
+        }
     }
 }
 

@@ -1,37 +1,14 @@
 //! Finds the webhooks and watches that start no runs. GitLab is answered with success, so it tells nobody.
 
 use model::FindingKind;
-use model::job::alerts::Trouble;
 use model::words::shell_line;
 use proto::api::Finding;
 use state_machine::RegisteredJob;
 use state_machine::triggers::Triggers;
 
 use super::evidence::Evidence;
-use super::findings::{CLUSTER, Findings};
+use super::findings::Findings;
 use crate::triggers::{is_latest_unsigned, missed_deliveries};
-
-const STRANDED_AFTER_MS: u64 = 3_600_000;
-
-/// Finds the runs of triggers and alerts that no node can take.
-pub(super) fn check_runs(evidence: &Evidence, found: &mut Findings) {
-    let state = &evidence.view.state;
-    let now_ms = evidence.now_ms().max(state.time_ms());
-    let runs = query::stranded::unattended(state, now_ms.saturating_sub(STRANDED_AFTER_MS));
-    let Some(first) = runs.first() else {
-        let words = "no run of a trigger or an alert lacks a node any more".to_owned();
-        found.rule_out(Trouble::RunsStranded, CLUSTER, words);
-        return;
-    };
-
-    let others = if runs.len() > 1 { "; later runs wait too" } else { "" };
-    let summary = format!(
-        "run {first}, which no person has started, has waited for an hour, and no node can take it{others}"
-    );
-    let finding = Finding::new(FindingKind::RunsStranded, summary);
-    let repair = "resume or add a node that suits it, or cancel it";
-    found.add(finding.with_repair(repair, &format!("windlass why {first}")));
-}
 
 pub(super) fn check(evidence: &Evidence, found: &mut Findings) {
     let state = &evidence.view.state;

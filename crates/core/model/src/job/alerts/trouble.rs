@@ -17,7 +17,7 @@ named_enum! {
         ForwardingBehind = "forwarding_behind",
         /// The clocks of the voters disagree with each other, or with the cluster's time.
         ClockWrong = "clock_wrong",
-        /// No node can take a run that a trigger or an alert has started.
+        /// No node can take a run, or it exceeds its owner's quota.
         RunsStranded = "runs_stranded",
     }
 }
