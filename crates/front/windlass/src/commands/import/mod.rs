@@ -31,6 +31,7 @@ use directory::{Directory, Listed};
 use disk::Disk;
 use machine::LocalNode;
 use report::Report;
+use source::Source;
 use taken_over::Destination;
 
 const EXAMPLES: &str = "\
@@ -83,7 +84,7 @@ struct CrontabArgs {
     /// Comment out each line that is registered, so that nothing runs twice
     #[arg(long, conflicts_with = "dry_run")]
     take_over: bool,
-    /// Add jobs although earlier ones have lost their lines, and keep those
+    /// Keep the jobs of earlier imports that have lost their lines
     #[arg(long)]
     keep: bool,
     #[command(flatten)]
@@ -350,18 +351,22 @@ impl CrontabArgs {
             common.read_for_node(context, target, vec![crontab.name.clone()], read).await?;
         taken_over::complete_notes(&mut report.import, left_alone);
 
-        if common.dry_run || report.import.jobs.is_empty() {
+        if common.dry_run {
             return Ok((report, Vec::new()));
         }
 
-        report.source = Some(source::name(&identity, &report.import));
-        if !self.keep {
-            source::check_gone(&Client::connect(target).await?, &report, &found).await?;
+        let mut client = Client::connect(target).await?;
+        if let Some(node) = common.node(&client).await? {
+            Source::new(&identity, &node).assign(&client, &mut report, &found, self.keep).await?;
         }
+        if report.import.jobs.is_empty() {
+            return Ok((report, Vec::new()));
+        }
+
         let applied = if self.take_over && report.import.jobs.iter().any(|job| !job.is_taken_over) {
             take_over_lines(&crontab, &mut report, target).await?
         } else {
-            register::all(&mut Client::connect(target).await?, &mut report).await?
+            register::all(&mut client, &mut report).await?
         };
         Ok((report, applied))
     }
@@ -432,10 +437,16 @@ impl CommonArgs {
         }
 
         let client = Client::connect(target).await?;
-        let local = self.local_node.get_or_try_init(|| LocalNode::find(&client)).await?.as_ref();
-        let node = self.on.as_deref().or_else(|| Some(local?.name.as_str()));
+        let node = self.node(&client).await?;
         let has_zone = self.zone.is_some() || crontab.text.contains("CRON_TZ");
-        taken_over::left_alone(&client, found, Destination { node, has_zone }).await
+        taken_over::left_alone(&client, found, Destination { node: node.as_deref(), has_zone })
+            .await
+    }
+
+    /// The node that `--on` names, or else that of this machine.
+    async fn node(&self, client: &Client) -> Result<Option<String>, Failure> {
+        let local = self.local_node.get_or_try_init(|| LocalNode::find(client)).await?.as_ref();
+        Ok(self.on.clone().or_else(|| Some(local?.name.clone())))
     }
 
     /// Reads a crontab or a timer for the node of this machine, or for the one that `--on` names. Other machines

@@ -1,11 +1,14 @@
 //! The source of the jobs of a crontab, by which a later import finds those whose lines are gone.
 //!
-//! An edited line gives a job of another name, which would run beside the old one.
+//! The job of a deleted line would go on running, and an edited line gives a job of another name beside it.
+//!
+//! Jobs that are kept without a line must not be found again. They cannot be applied with another source, because
+//! no client gets their secrets back. So the jobs with lines move on instead, to the next generation of the source.
 
 use std::collections::BTreeSet;
 
 use client::Client;
-use import::Import;
+use import::{Import, Note, Verdict};
 use sha2::{Digest, Sha256};
 
 use super::register;
@@ -13,46 +16,103 @@ use super::report::Report;
 use crate::commands::job;
 use crate::failure::Failure;
 
-/// The source for the jobs of a crontab with this identity on their node.
-pub(super) fn name(identity: &str, import: &Import) -> String {
-    let node = import.jobs.first().map(|job| register::nodes(&job.definition).concat());
-    let hash = Sha256::digest(format!("{}\0{identity}", node.unwrap_or_default()));
-    format!("crontab-{}", hex::encode(&hash[..6]))
+/// A crontab on its node.
+pub(super) struct Source {
+    /// The name of its first generation.
+    first_name: String,
 }
 
-/// Fails if the import would add a job while one of the same source has lost its line.
-/// `all_lines` has the lines that are left alone too.
-pub(super) async fn check_gone(
-    client: &Client,
-    report: &Report,
-    all_lines: &Import,
-) -> Result<(), Failure> {
-    let ids = |import: &Import| -> BTreeSet<String> {
-        import.jobs.iter().map(|job| job.definition.id().to_string()).collect()
-    };
-    let mut new = ids(&report.import);
-    let mut with_line = ids(all_lines);
-    with_line.extend(new.iter().cloned());
+impl Source {
+    pub(super) fn new(identity: &str, node: &str) -> Source {
+        let hash = Sha256::digest(format!("{node}\0{identity}"));
+        Source { first_name: format!("crontab-{}", hex::encode(&hash[..6])) }
+    }
 
-    let mut gone = Vec::new();
-    for registered in job::all(client).await?.jobs {
-        new.remove(&registered.job);
-        if report.source.as_ref() == Some(&registered.source)
-            && !with_line.contains(&registered.job)
-        {
-            gone.push(registered.job);
+    /// Gives the report its source, and refuses the jobs that have lost their lines unless they are kept.
+    /// `all_lines` has the lines that are left alone too.
+    pub(super) async fn assign(
+        &self,
+        client: &Client,
+        report: &mut Report,
+        all_lines: &Import,
+        keeps_gone: bool,
+    ) -> Result<(), Failure> {
+        let registered = job::all(client).await?.jobs;
+        let generations = registered.iter().filter_map(|job| self.generation(&job.source));
+        let generation = generations.max().unwrap_or(0);
+        let name = self.name(generation);
+
+        let mut new = ids(&report.import);
+        let mut with_line = ids(all_lines);
+        with_line.extend(new.iter().cloned());
+        let mut gone = Vec::new();
+        for job in registered {
+            new.remove(&job.job);
+            if job.source == name && !with_line.contains(&job.job) {
+                gone.push(job.job);
+            }
+        }
+
+        if keeps_gone && !gone.is_empty() {
+            report.source = Some(self.name(generation.saturating_add(1)));
+            return Ok(());
+        }
+        if !new.is_empty() && !gone.is_empty() {
+            return Err(would_run_too(&gone));
+        }
+
+        report.source = Some(name);
+        for id in gone {
+            // A job that was edited by hand has its own file, and no longer needs a line.
+            if register::is_imported(client, &id).await? {
+                report.import.notes.push(goes_on_running(&id));
+            }
+        }
+        Ok(())
+    }
+
+    fn name(&self, generation: u32) -> String {
+        match generation {
+            0 => self.first_name.clone(),
+            _ => format!("{}-{generation}", self.first_name),
         }
     }
-    if new.is_empty() || gone.is_empty() {
-        return Ok(());
-    }
 
+    /// `None` for the name of another source.
+    fn generation(&self, name: &str) -> Option<u32> {
+        match name.strip_prefix(self.first_name.as_str())? {
+            "" => Some(0),
+            suffix => suffix.strip_prefix('-')?.parse().ok(),
+        }
+    }
+}
+
+fn ids(import: &Import) -> BTreeSet<String> {
+    import.jobs.iter().map(|job| job.definition.id().to_string()).collect()
+}
+
+/// The refusal of a whole import, whose new jobs may be meant to replace these.
+fn would_run_too(gone: &[String]) -> Failure {
     let message = format!(
         "this crontab has new or changed lines, while jobs of an earlier import no longer have theirs and would run too: {}; nothing is registered",
         gone.join(", ")
     );
-    Err(Failure::new(message).hint(format!(
+    Failure::new(message).hint(format!(
         "if their lines or variables were edited, first remove the old jobs with `windlass job rm {}`; if their lines were only tidied away, give `--keep`",
         gone.join(" ")
-    )))
+    ))
+}
+
+/// The refusal of a deleted line. It is a note, so that those on lines which have become faulty are shown too.
+fn goes_on_running(id: &str) -> Note {
+    Note {
+        file: 0,
+        line: 0,
+        subject: "job".into(),
+        verdict: Verdict::Refused,
+        text: format!(
+            "`{id}` has lost its line, but goes on running; remove it with `windlass job rm {id}`, or give `--keep` if its line was only tidied away"
+        ),
+        flag: None,
+    }
 }

@@ -75,6 +75,29 @@ fn an_edited_line_is_refused_until_its_old_job_is_removed_or_kept() {
 }
 
 #[test]
+fn a_deleted_line_is_refused_until_its_job_is_removed_or_kept() {
+    let node = Home::new().up();
+    let import = |programs: &[&str], flags: &str| {
+        let lines = programs.iter().map(|program| format!("7 3 29 2 * {program}\n"));
+        write(&node, "crontab", &lines.collect::<Vec<_>>().concat());
+        line(&node, &format!("import crontab crontab {flags}"))
+    };
+    done(import(&["date", "echo", "id"], ""));
+    let [date, echo, id] = &names(&node)[..] else { panic!("{:?}", names(&node)) };
+
+    refused(import(&["date", "echo"], ""), &format!("`windlass job rm {id}`"));
+    done(node.windlass(&["job", "rm", id]));
+    done(import(&["date", "echo"], ""));
+
+    refused(import(&["date"], ""), "--keep");
+    done(import(&["date"], "--keep"));
+    done(import(&["date"], ""));
+
+    refused(import(&[], ""), &format!("`windlass job rm {date}`"));
+    assert_eq!(names(&node), [date.as_str(), echo.as_str()]);
+}
+
+#[test]
 fn importing_twice_registers_once() {
     let node = Home::new().up();
     write(&node, "crontab", CRONTAB);
