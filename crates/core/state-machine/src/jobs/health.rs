@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use model::{RunId, TaskState};
-use proto::record::{SnapshotJobHealth, Webhook};
+use proto::record::{FailedKey, SnapshotJobHealth, Webhook};
 
 use crate::run::Run;
 
@@ -16,6 +16,8 @@ const QUIET_MS: u64 = 3_600_000;
 const SUMMARY_CHARS_MAX: usize = 300;
 /// How many of the nodes on which a job has failed are kept.
 const FAILED_NODES_MAX: usize = 64;
+/// How many of the days on which a chained job has failed are kept.
+const FAILED_DAYS_MAX: usize = 100;
 
 /// The latest ends of a job's runs, however those were started.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -32,6 +34,8 @@ pub struct JobHealth {
     aim_of_failures: Vec<String>,
     /// The nodes on which those runs have failed first, in their tasks on each node.
     pub(crate) failed_nodes: BTreeSet<String>,
+    /// The latest days whose chained runs have failed, and for which no run has succeeded since, oldest first.
+    pub failed_days: Vec<FailedKey>,
     /// When the default receivers got the last alert, unless they have been told of a recovery since.
     alerted_ms: Option<u64>,
     /// When they were last told of a recovery.
@@ -114,6 +118,14 @@ impl JobHealth {
         }
     }
 
+    /// Notes that the run which an alert has started for a day has failed.
+    pub(crate) fn note_failed_day(&mut self, day: &[u8], run: RunId) {
+        if self.failed_days.len() >= FAILED_DAYS_MAX {
+            self.failed_days.remove(0);
+        }
+        self.failed_days.push(FailedKey { key: day.to_vec(), run: run.0 });
+    }
+
     /// Whether the last message to the default receivers was not a recovery.
     pub(crate) fn has_alerted(&self) -> bool {
         self.alerted_ms.is_some()
@@ -179,6 +191,7 @@ impl JobHealth {
             held: self.held.as_deref().cloned(),
             aim_of_failures: self.aim_of_failures.clone(),
             failed_nodes: self.failed_nodes.iter().cloned().collect(),
+            failed_days: self.failed_days.clone(),
         }
     }
 
@@ -207,6 +220,7 @@ impl JobHealth {
             held: item.held.map(Box::new),
             aim_of_failures: item.aim_of_failures,
             failed_nodes: item.failed_nodes.into_iter().collect(),
+            failed_days: item.failed_days,
         })
     }
 }

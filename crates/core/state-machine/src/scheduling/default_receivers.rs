@@ -11,7 +11,7 @@ use model::{
 use proto::record::Webhook;
 
 use super::messages::{alert_of_end, enqueue};
-use super::{Scheduler, failed_keys};
+use super::{Scheduler, failed_days, failed_keys};
 use crate::context::Context;
 use crate::jobs::{FailedTick, JobHealth};
 use crate::run::Run;
@@ -92,10 +92,12 @@ pub(super) fn run_ended(
     if has_recovered {
         let definition = job.current().definition();
         let source = if is_tick { last.spec.source.as_deref() } else { None };
+        let keys = failed_keys::remark(state, id);
+        let days = failed_days::remark(state, id);
         let message = Webhook {
             schedule: source.map(|source| source.schedule.clone()).unwrap_or_default(),
             kind: AlertKind::Recovered.to_string(),
-            summary: format!("run {run} succeeded{}", failed_keys::remark(state, id)),
+            summary: format!("run {run} succeeded{keys}{days}"),
             ..message
         };
         recover(state, context, &definition, message);

@@ -17,6 +17,7 @@ mod alerts;
 pub(crate) mod default_receivers;
 mod dispatch;
 mod dropped;
+mod failed_days;
 mod failed_keys;
 mod messages;
 mod overlap;

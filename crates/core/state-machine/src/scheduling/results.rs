@@ -10,7 +10,7 @@ use model::{
 use proto::record::Rerun;
 
 use super::messages::alert_of_end;
-use super::{Scheduler, default_receivers, dispatch, failed_keys, waits};
+use super::{Scheduler, default_receivers, dispatch, failed_days, failed_keys, waits};
 use crate::context::Context;
 use crate::event::Event;
 use crate::jobs::{RegisteredJob, Schedule, Succession};
@@ -73,6 +73,7 @@ fn tell_job(state: &mut State, context: &Context, run: RunId, last: &Run, is_tic
     }
     let id = JobId::new(&last.spec.namespace, &last.spec.name);
     failed_keys::run_ended(state, &id, run, last);
+    failed_days::run_ended(state, &id, run, last);
     let has_schedules = state.jobs.get(&id).is_some_and(|job| !job.schedules.is_empty());
     let Some(before) = state.jobs.health_mut(&id).cloned() else { return };
     let has_succeeded = last.verdict().state == model::TaskState::Succeeded;

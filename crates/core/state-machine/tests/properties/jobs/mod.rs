@@ -1,6 +1,7 @@
 //! Registered jobs, their schedules, named secrets and locks.
 
 mod alerts;
+mod chained_days;
 mod children;
 mod deadlines;
 mod default_receivers;
