@@ -58,7 +58,7 @@ pub use ::files::lists::StoredList;
 pub use changes::{ChangeBatch, ChangeStream};
 pub use handle::Handle;
 pub use history::{Change, ChangeFilter, Position, TickFilter};
-pub use jobs::{Author, JobToApply, sources};
+pub use jobs::{Author, JobToApply, chains, sources};
 pub use model::Refused;
 pub use node_base::info::Info;
 pub use node_base::task_token::TaskCaller;

@@ -259,6 +259,11 @@ impl JobDefinition {
         PeriodKind::ALL.into_iter().filter(|kind| named.contains(kind)).collect()
     }
 
+    /// Whether its ticks work on days, which any other run with the same date would rewrite.
+    pub fn has_days(&self) -> bool {
+        self.schedules.iter().any(|schedule| !self.days_of(schedule).is_empty())
+    }
+
     /// The names of the date parameters that follow the ticks of a schedule, each with its day.
     pub fn day_params(&self, schedule: &ScheduleSpec) -> impl Iterator<Item = (&str, PeriodKind)> {
         let dates = self.params.iter().filter(|param| param.kind == ParamType::Date);

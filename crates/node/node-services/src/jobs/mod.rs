@@ -1,6 +1,7 @@
 //! Registered jobs: applying, reading and removing them.
 
 mod backfill;
+pub mod chains;
 mod moves;
 mod outlook;
 mod overrides;

@@ -11,11 +11,11 @@ mod secrets;
 mod triggers;
 
 use model::job::Aim;
-use model::job::alerts::{Alert, AlertAuthor};
+use model::job::alerts::{Alert, AlertAuthor, AlertTarget};
 use model::{Hinted, JobDefinition, JobGraph, JobId, JobSpec, Moment, Role, Sight, Source};
 use node_services::query::Outline;
 use node_services::query::jobs::{self, FoundJob};
-use node_services::{Author, Refused, View, sources};
+use node_services::{Author, Refused, View, chains, sources};
 use prost::Message;
 use proto::api::*;
 use system::blocking::in_place;
@@ -67,6 +67,7 @@ impl Service {
         } else {
             Vec::new()
         };
+        in_place(|| chains::check(&view, &jobs, &gone))?;
 
         let author = (!dry_run)
             .then(|| Author { because: because.clone(), is_operator: caller.may_change_all() });
@@ -283,6 +284,12 @@ impl Service {
         let view = self.handle.state().view().await?;
         receivers::Receivers { caller, view: &view, request: &[] }
             .of_run(&job.owner, &job.alerts)?;
+        for alert in &job.alerts {
+            if let AlertTarget::Job(id) = &alert.target {
+                require_no_awaited_day(&view, &FoundJob::find(&view, id, None)?)?;
+            }
+        }
+
         job.set_alert_author(&AlertAuthor {
             owner: job.owner.clone(),
             token: caller.token.clone().unwrap_or_default(),
@@ -304,8 +311,7 @@ impl Service {
 /// Refuses a run that would rewrite a day behind the back of the jobs that have built on it.
 fn require_no_awaited_day(view: &View, found: &FoundJob) -> Result<(), Refused> {
     let FoundJob { id, definition, .. } = found;
-    let has_days = definition.schedules.iter().any(|one| !definition.days_of(one).is_empty());
-    if !has_days || view.state.jobs().waiting_for(id).next().is_none() {
+    if !definition.has_days() || view.state.jobs().waiting_for(id).next().is_none() {
         return Ok(());
     }
     Err(Refused::Invalid(Hinted::new(

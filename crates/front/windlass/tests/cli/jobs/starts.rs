@@ -51,3 +51,27 @@ fn a_day_that_others_wait_for_runs_only_as_a_tick() {
     refused(line(&node, "run load --param day=2026-03-02"), "schedule backfill load --period");
     done(line(&node, "run report --param day=2026-03-02"));
 }
+
+#[test]
+fn no_alert_starts_a_job_that_waits_or_whose_days_are_awaited() {
+    let node = loaded();
+    let plain = |name: &str, more: &str| job(name, "0 3 * * *", more, "yesterday", "true");
+    let fetch = |next: &str| format!("on: {{succeeded: {{job: {next}}}}}\n{}", plain("fetch", ""));
+    let attempt = |verb: &str, text: &str| {
+        write(&node, "new.yaml", text);
+        line(&node, &format!("{verb} new.yaml"))
+    };
+    refused(attempt("plan", &fetch("load")), "`report` waits for the days of `load`");
+    refused(attempt("apply", &fetch("report")), "would not wait for `load`");
+    refused(line(&node, "run --on-success job:load -- true"), "jobs wait for the days of `load`");
+
+    // The chain comes first.
+    apply(&node, &plain("clean", ""));
+    apply(&node, &fetch("clean"));
+    refused(attempt("apply", &plain("clean", "wait_for: [load]")), "would not wait for `load`");
+    refused(attempt("apply", &plain("sum", "wait_for: [clean]")), "`sum` waits for the days");
+
+    // One request replaces the alert with a wait.
+    write(&node, "clean.yaml", &plain("clean", "wait_for: [fetch]"));
+    done(attempt("apply clean.yaml", &plain("fetch", "")));
+}
