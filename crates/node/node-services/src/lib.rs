@@ -39,6 +39,7 @@ pub mod pools;
 pub mod processors;
 pub mod purge;
 pub mod rerun;
+mod rerun_chains;
 pub mod run_control;
 pub mod run_filter;
 pub mod runs;

@@ -13,6 +13,7 @@ use node_cluster::read::StateReader;
 use query::rerun::Plan;
 use query::{HistoryReader, View, ticks};
 
+use super::rerun_chains;
 use super::submit::{Origin, Submissions, Submitted};
 
 /// What is different in a rerun.
@@ -91,6 +92,8 @@ impl Reruns<'_> {
             job.keep_nodes_of(&resolved.spec);
             state_machine::each_node::fill(&view.state, job).map_err(Refused::invalid)?;
         }
+        let new_job: &JobSpec = job.as_ref().unwrap_or(&resolved.spec);
+        let unstarted = rerun_chains::warnings(&view, &resolved.spec, new_job);
         let plan = move || query::rerun::plan(history, &resolved, &chosen, job);
         let read = tokio::task::spawn_blocking(plan);
         let plan = read.await.map_err(|error| Refused::failed(error.to_string()))??;
@@ -119,7 +122,7 @@ impl Reruns<'_> {
             JobSpec { actor, origin: "rerun".to_owned(), narrowing: narrowing.into(), ..plan.spec };
         let mut submitted =
             self.submissions.submit_with(spec, key, Origin::Rerun(plan.rerun)).await?;
-        submitted.warnings.extend(warnings);
+        submitted.warnings.extend(warnings.into_iter().chain(unstarted));
         if leaves_tick {
             submitted.warnings.push(format!(
                 "a job from a file does not repair the tick of run {run}; for that, use `windlass apply` and then `--latest`"

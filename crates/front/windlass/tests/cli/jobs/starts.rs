@@ -75,3 +75,28 @@ fn no_alert_starts_a_job_that_waits_or_whose_days_are_awaited() {
     write(&node, "clean.yaml", &plain("clean", "wait_for: [fetch]"));
     done(attempt("apply clean.yaml", &plain("fetch", "")));
 }
+
+#[test]
+fn a_rerun_starts_the_next_job_or_says_how_to() {
+    let node = Home::new().up();
+    let params = "{day: {type: date, default: yesterday}}";
+    apply(
+        &node,
+        &format!("name: report\nparams: {params}\ntasks: [{{script: echo $PARAM_DAY >> days}}]"),
+    );
+    let load = job("load", "0 1 * * *", "", "yesterday", "test -e source");
+    apply(&node, &format!("on: {{succeeded: {{job: report}}}}\n{load}"));
+    done(line(&node, "schedule backfill load --period 2026-03-09"));
+    line(&node, "wait 1");
+
+    write(&node, "source", "");
+    let repair = line(&node, "rerun 1");
+    assert!(!repair.to_string().contains("does not start"), "{repair}");
+    until(|| (read(&node, "days") == "2026-03-09\n").then_some(()));
+
+    let repeat = line(&node, "rerun 2");
+    assert!(
+        repeat.to_string().contains("`windlass run report --param day=2026-03-09`"),
+        "{repeat}"
+    );
+}
