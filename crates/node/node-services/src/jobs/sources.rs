@@ -34,7 +34,8 @@ pub fn assign(
 }
 
 /// The registered jobs of this source and owner that are not among `jobs`. Refuses if a job
-/// that stays starts one of them, waits for one, or has waited for one that has a failed tick.
+/// that stays starts one of them, waits for one, or has waited for one that has a failed tick, and if
+/// one of them only returns to its former name.
 pub fn gone(
     view: &View,
     jobs: &[JobToApply],
@@ -53,6 +54,14 @@ pub fn gone(
     let (gone, kept): (Vec<_>, Vec<_>) = others
         .map(|(id, job)| FoundJob::current(id, job))
         .partition(|found| found.definition.source == source);
+
+    for found in &gone {
+        let mut former_ids = found.definition.former_id().into_iter().chain(found.job.former_id());
+        let is_new = |id: &JobId| ids.contains(id) && view.state.jobs().get(id).is_none();
+        if let Some(former) = former_ids.find(is_new) {
+            return Err(reverted_rename(&found.id, &former));
+        }
+    }
 
     let gone_ids: BTreeSet<&JobId> = gone.iter().map(|found| &found.id).collect();
     for staying in applied().chain(kept.iter().map(|found| &found.definition)) {
@@ -89,6 +98,19 @@ pub fn gone(
         }
     }
     Ok(gone)
+}
+
+/// A file from before a rename does not know the later name, so the job would be registered afresh.
+fn reverted_rename(id: &JobId, former: &JobId) -> Refused {
+    Refused::Conflict(Hinted::new(
+        format!(
+            "`{id}` would be removed, and its former name `{former}` would become a new job, without its pause and its past ticks"
+        ),
+        format!(
+            "to rename it back, add `renamed_from: {}` to the file of `{former}`; to start afresh, apply without `--prune`, and then use `windlass job rm {id}`",
+            id.name()
+        ),
+    ))
 }
 
 /// After a rename, `waiter` waits for a job without a past, and would run over the failed tick of the old one.

@@ -89,3 +89,21 @@ fn a_rename_does_not_drop_a_failed_tick_that_another_job_waits_for() {
     done(line(&node, "apply jobs --source git --prune"));
     assert_eq!(names(&node), "orders report");
 }
+
+#[test]
+fn a_reverted_rename_does_not_drop_a_pause() {
+    let node = Home::new().up();
+    std::fs::create_dir(node.home().path().join("jobs")).unwrap();
+    let apply_as = |name: &str, more: &str| {
+        write(&node, "jobs/a.yaml", &format!("{}\nschedule: '0 6 1 1 *'\n{more}", job(name)));
+        line(&node, "apply jobs --source git --prune")
+    };
+    done(apply_as("load", ""));
+    done(line(&node, "schedule pause load"));
+    done(apply_as("orders", "renamed_from: load"));
+
+    refused(apply_as("load", ""), "add `renamed_from: orders` to the file of `load`");
+    done(apply_as("load", "renamed_from: orders"));
+    assert_eq!(names(&node), "load");
+    assert!(done(line(&node, "schedule ls")).contains("paused"));
+}
