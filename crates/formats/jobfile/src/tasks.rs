@@ -234,7 +234,9 @@ fn remove_secrets_without_value(
                 "it stands for sealed variables; remove it, and name their file in `env_file`"
                     .to_owned()
             } else {
-                format!("give the value again, or refer to a named secret with `secrets: [{name}]`")
+                format!(
+                    "the values of secrets are never shown; store this one with `windlass secret set {name}`, and make `secrets` a list of such names, as in `secrets: [{name}]`"
+                )
             };
             faults.add_with_hint(&format!("{at}.secrets.{name}"), "has no value", Some(hint));
         }
