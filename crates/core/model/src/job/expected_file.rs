@@ -1,7 +1,7 @@
 //! A file that a command names, as its submitter has it.
 //!
 //! Without a shared disk, a node may have an old copy of the working directory, and would silently run other code.
-//! This is only a precaution: a node of an earlier release starts the task without it, so it needs no level.
+//! This is only a precaution: a node of an earlier release starts the task without it, so the task needs no level.
 
 use super::JobSpec;
 
@@ -37,15 +37,36 @@ impl ExpectedFile {
 }
 
 impl JobSpec {
-    /// Whether any of its tasks expects files.
+    /// Whether it expects files. Only its first task can.
     pub fn has_expected_files(&self) -> bool {
-        self.tasks.iter().any(|task| !task.process.expected_files.is_empty())
+        self.tasks.first().is_some_and(|task| !task.process.expected_files.is_empty())
     }
 
-    /// Lets its tasks start whatever their files are.
-    pub fn remove_expected_files(&mut self) {
-        for task in self.tasks.iter_mut().filter(|task| !task.process.expected_files.is_empty()) {
-            task.process.expected_files.clear();
+    /// Takes them out. They describe one submission, so they travel beside the job, and a repeated submission has the
+    /// same job.
+    pub fn take_expected_files(&mut self) -> Vec<ExpectedFile> {
+        if !self.has_expected_files() {
+            return Vec::new();
         }
+        std::mem::take(&mut self.tasks[0].process.expected_files)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::TaskSpec;
+
+    #[test]
+    fn a_job_needs_a_level_only_while_it_has_them() {
+        let plain =
+            JobSpec { tasks: vec![TaskSpec::new(vec!["true".to_owned()])], ..JobSpec::default() };
+        let file = ExpectedFile { path: "crunch".to_owned(), digest: 1, since_ms: 2 };
+        let mut job = plain.clone();
+        job.tasks[0].process.expected_files.push(file.clone());
+        assert!(job.level() > plain.level());
+
+        assert_eq!(job.take_expected_files(), [file]);
+        assert_eq!(job, plain);
     }
 }

@@ -7,7 +7,7 @@ use crate::level;
 impl JobSpec {
     /// The record level that every control node has to support before this job is accepted.
     pub fn level(&self) -> u32 {
-        if self.graph.after.iter().any(After::is_element_wise) {
+        if self.graph.after.iter().any(After::is_element_wise) || self.has_expected_files() {
             return level::SAFE_DEFAULTS;
         }
         if !self.graph.locks.is_empty() {
@@ -18,10 +18,6 @@ impl JobSpec {
         }
         self.tasks.iter().map(TaskSpec::level).max().unwrap_or(level::ANY)
     }
-
-    /// The record level at which its expected files can be stored. The user has not asked for them, so a lower level
-    /// is no reason to refuse the job.
-    pub const LEVEL_OF_EXPECTED_FILES: u32 = level::SAFE_DEFAULTS;
 }
 
 impl TaskSpec {

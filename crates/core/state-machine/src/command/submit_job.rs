@@ -54,6 +54,14 @@ pub(crate) fn apply(
         each_node::fill(state, &mut spec).map_err(Refusal::NotNow)?;
         staged = Some(proto::encode_job(&spec).into());
     }
+    if context.level >= level::SAFE_DEFAULTS
+        && !submit.expected_files.is_empty()
+        && let Some(task) = spec.tasks.first_mut()
+    {
+        task.process.expected_files =
+            submit.expected_files.iter().cloned().map(Into::into).collect();
+        staged = Some(proto::encode_job(&spec).into());
+    }
 
     let spec = Arc::new(spec);
     let mut new = Run::new(spec.clone(), now_ms).ok_or(proto::InvalidField("tasks"))?;

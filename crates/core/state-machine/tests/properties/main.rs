@@ -107,6 +107,23 @@ fn an_idempotency_key_repeats_its_answer_and_refuses_another_payload() {
 }
 
 #[test]
+fn expected_files_join_their_job_once_all_control_nodes_know_them() {
+    const WITH_SCRIPT: u16 = 6;
+    for (level, is_expected) in [(level::PREVIOUS, false), (level::HIGHEST, true)] {
+        let create = record::CreateCluster { cluster_id: vec![1; 16], incarnation: 1 };
+        let kinds = [Kind::CreateCluster(create), submit(1, 1, 0, WITH_SCRIPT)];
+        let header = Header { leader_term: 1, leader_node: 1, level, ..Default::default() };
+        let commands = kinds.map(|kind| record::Command { kind: Some(kind) }).into();
+        let mut state = State::new();
+        state.apply(1, (1, 1), &Batch { header: Some(header), commands });
+
+        for state in [&state, &restored(&state, 100)] {
+            assert_eq!(state.run(RunId(1)).unwrap().spec.has_expected_files(), is_expected);
+        }
+    }
+}
+
+#[test]
 fn a_token_exists_until_it_is_revoked_or_expires() {
     let mut world = new_cluster();
     let there = |world: &World, id: &str| world.state.tokens().get(id).is_some();

@@ -352,7 +352,9 @@ pub(crate) fn submit(elements: u8, cpus: u8, key: u8, flavor: u16) -> Kind {
     let name = if flavor.is_multiple_of(5) { "nightly" } else { "" }.to_owned();
     let owner = format!("u{}", flavor % 2);
     let spec = JobSpec { name, owner, tasks: vec![task], ..JobSpec::default() };
+    let script = proto::job::ExpectedFile { path: "train.py".into(), digest: 1, since_ms: 2 };
     Kind::SubmitJob(record::SubmitJob {
+        expected_files: if flavor % 7 == 6 { vec![script] } else { Vec::new() },
         job: proto::encode_job(&spec),
         idempotency_key: if key == 0 { String::new() } else { key.to_string() },
         payload_hash: vec![elements, cpus, flavor as u8, (flavor >> 8) as u8],

@@ -79,12 +79,7 @@ fn digest(spec: &JobSpec) -> Vec<u8> {
     }
     let mut hash = Sha256::new();
     for task in &spec.tasks {
-        let proto::job::Task { name, command, env, array, items, mut process, .. } = task.into();
-        // They have the time of the submission, which differs in a retry.
-        if let Some(process) = &mut process {
-            process.expected_files.clear();
-        }
-        let process = process.filter(|process| **process != proto::job::Process::default());
+        let proto::job::Task { name, command, env, array, items, process, .. } = task.into();
         let what =
             proto::job::Task { name, command, env, array, items, process, ..Default::default() };
         hash.update(what.encode_length_delimited_to_vec());

@@ -203,15 +203,13 @@ impl Submissions<'_> {
         origin: Origin<'_>,
     ) -> Result<Submitted, Refused> {
         let begun_us = self.is_traced.then(system::now_us);
-        // Control nodes of the previous release would lose them, and so differ from the others.
-        if spec.has_expected_files()
-            && self.state.applied_view().state.level() < JobSpec::LEVEL_OF_EXPECTED_FILES
-        {
-            spec.remove_expected_files();
-        }
         let has_many_tasks = spec.tasks.len() >= TASKS_MANY_MIN;
-        let check = || (spec.faults(), spec.level(), proto::encode_job(&spec));
-        let (mut faults, level, mut job) =
+        let mut check = || {
+            let faults = spec.faults();
+            let expected_files = spec.take_expected_files();
+            (faults, expected_files, spec.level(), proto::encode_job(&spec))
+        };
+        let (mut faults, expected_files, level, mut job) =
             if has_many_tasks { system::blocking::in_place(check) } else { check() };
 
         let rerun = if let Origin::Rerun(rerun) = &origin { Some(rerun) } else { None };
@@ -267,6 +265,7 @@ impl Submissions<'_> {
             payload_hash,
             rerun,
             level,
+            expected_files: expected_files.iter().map(Into::into).collect(),
             from: self.committer.source(),
             is_awaited: self.is_awaited && spec.graph.parent.is_some(),
             digest: links::findable_digest(self.state, self.history, &spec).await?,

@@ -12,12 +12,11 @@ use sha2::{Digest, Sha256};
 
 use node_base::secrets::Secrets;
 
-/// What is hashed of a job with this encoding: all but the times and modes of its files, the files that it expects,
-/// and the narrowing of its submitter, which may have changed before a retry.
+/// What is hashed of a job with this encoding: all but the times and modes of its files, and the narrowing of its
+/// submitter, which may have changed before a retry.
 pub(super) fn of(spec: &JobSpec, encoded: &Bytes) -> Bytes {
-    if spec.has_attributes() || spec.narrowing.get().is_some() || spec.has_expected_files() {
-        let mut hashed = JobSpec { narrowing: Default::default(), ..spec.without_attributes() };
-        hashed.remove_expected_files();
+    if spec.has_attributes() || spec.narrowing.get().is_some() {
+        let hashed = JobSpec { narrowing: Default::default(), ..spec.without_attributes() };
         proto::encode_job(&hashed)
     } else {
         encoded.clone()
@@ -111,14 +110,6 @@ mod tests {
             tasks: vec![task, TaskSpec::new(vec![text("true")])],
             ..JobSpec::default()
         }
-    }
-
-    #[test]
-    fn expected_files_are_not_hashed() {
-        let mut spec = full();
-        let file = model::job::ExpectedFile { path: "crunch".to_owned(), digest: 1, since_ms: 2 };
-        spec.tasks[0].process.expected_files.push(file);
-        assert_eq!(of(&spec, &proto::encode_job(&spec)), proto::encode_job(&full()));
     }
 
     #[test]

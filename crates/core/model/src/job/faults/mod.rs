@@ -83,6 +83,8 @@ impl JobSpec {
             faults.sharing(task, self.graph.parallel_max);
             faults.each_node(task, self);
             faults.poll(task);
+            let may_expect = at == 0 || task.process.expected_files.is_empty();
+            faults.check(may_expect, "process.expected_files", "are only for the first task");
 
             for fault in &mut faults.0[known..] {
                 fault.field = format!("{}.{}", super::task_field(at, main), fault.field);
