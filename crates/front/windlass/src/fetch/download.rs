@@ -1,5 +1,6 @@
 //! Decides which files of a run are written where, for `run` and `artifact get` alike.
 
+use std::collections::HashMap;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
@@ -7,13 +8,15 @@ use std::sync::{Mutex, MutexGuard, Once, PoisonError};
 
 use client::Client;
 use files::{Entry, Error, FileVersion, Tree};
-use model::job::sweep::Values;
-use model::{JobSpec, Sweep};
+use model::job::normal_path;
+use model::job::sweep::{Values, is_pattern};
+use model::{JobSpec, Sweep, TaskFiles, TaskSpec};
 use proto::api::{ElementArtifacts, GetRunResponse, RunSummary};
 
 use super::edits::Edits;
 use super::get::{Get, Layout};
 use super::leftovers::Leftovers;
+use super::origins::Origins;
 use super::{Destination, InPlace, get_run, record};
 use crate::failure::Failure;
 use crate::show::out;
@@ -24,6 +27,8 @@ pub(crate) struct Download {
     is_rerun: bool,
     destination: Destination,
     sweep: Sweep,
+    /// The tasks that have artifacts, by name.
+    tasks: HashMap<String, TaskSpec>,
     in_place: InPlace,
     edits: Mutex<Edits>,
     leftovers: Mutex<Leftovers>,
@@ -33,20 +38,26 @@ pub(crate) struct Download {
 impl Download {
     pub(super) fn new(mut destination: Destination, run: GetRunResponse) -> Download {
         let edits = Edits::new(&destination, &run);
-        if std::env::current_dir().is_ok_and(|current| current == destination.directory) {
+        let summary = run.run.unwrap_or_default();
+        let current = std::env::current_dir().unwrap_or_default();
+        let origins =
+            Origins::read(current.join(&destination.directory).components().collect(), &summary);
+        if current == destination.directory {
             // Messages name files as the user does.
             destination.directory.clear();
         }
         let job = run.job.and_then(|job| JobSpec::try_from(job).ok()).unwrap_or_default();
         let sweep = job.tasks.first().map(|task| Sweep::clone(&task.sweep)).unwrap_or_default();
+        let tasks = job.tasks.into_iter().filter(|task| !task.files.artifacts.is_empty());
         Download {
             is_rerun: run.rerun_of != 0,
-            run: run.run.unwrap_or_default(),
+            run: summary,
             destination,
             sweep,
+            tasks: tasks.map(|task| (task.name.clone(), task)).collect(),
             in_place: InPlace::default(),
             edits: Mutex::new(edits),
-            leftovers: Mutex::default(),
+            leftovers: Mutex::new(Leftovers::new(origins)),
             note_of_unwritten: Once::new(),
         }
     }
@@ -90,15 +101,18 @@ impl Download {
         };
         let one = |get: &Get| {
             let (dir, tree) = get.place(all, &self.destination.directory, &values, layout)?;
+            let mut top =
+                self.destination.directory.join(get.here.as_deref().unwrap_or(Path::new(".")));
+            if let Layout::ByIndex(index) = layout {
+                top.push(index.to_string());
+            }
+            let is_renamed = matches!(layout, Layout::Single) && get.here.is_some();
             if let Some(named) = Download::named_directory(get, element, all, &values) {
-                let base =
-                    self.destination.directory.join(get.here.as_deref().unwrap_or(Path::new(".")));
-                let local = match layout {
-                    Layout::ByIndex(index) => base.join(index.to_string()).join(&named),
-                    _ if get.here.is_some() => base,
-                    _ => base.join(&named),
-                };
+                let local = if is_renamed { top.clone() } else { top.join(&named) };
                 self.compare(&local, &named, all);
+            }
+            if let Some(text) = self.own_files(element, &get.path, &top, &values) {
+                self.compare_with_earlier(&top, &text, is_renamed, all);
             }
             let tree = self.admit(element, &dir, tree)?;
             Ok((dir, tree))
@@ -125,13 +139,52 @@ impl Download {
         }
     }
 
-    /// Looks for files of earlier runs in the directories that `--get` has named, if `all` goes to `dir` as it is.
+    /// Looks for files of earlier runs among the artifacts of an element, if `all` goes to `dir` as it is.
     pub(crate) fn note_leftovers(&self, element: &ElementArtifacts, dir: &Path, all: &Tree) {
         let Ok(values) = self.values(element) else { return };
         for get in &self.destination.gets {
             if let Some(named) = Download::named_directory(get, element, all, &values) {
                 self.compare(&dir.join(&named), &named, all);
             }
+        }
+
+        let Some(task) = self.tasks.get(&element.task) else { return };
+        for path in &task.files.artifacts {
+            if let Some(text) = self.own_files(element, path, dir, &values) {
+                self.compare_with_earlier(dir, &text, false, all);
+            }
+        }
+    }
+
+    /// The path or pattern that an artifact stands for, if this element alone says what belongs there in `dir`.
+    fn own_files(
+        &self,
+        element: &ElementArtifacts,
+        path: &str,
+        dir: &Path,
+        values: &Values<'_>,
+    ) -> Option<String> {
+        let task = self.tasks.get(&element.task)?;
+        let is_shared = task.has_artifacts_in_place() && task.sweep.name_in(path).is_none();
+        if element.is_unsuccessful || is_shared {
+            return None;
+        }
+
+        let text = normal_path(&values.fill_pattern(path)?)?;
+        if !text.is_empty() && text != TaskFiles::CHANGED {
+            return Some(text);
+        }
+        // These may name any file, and only a numbered directory holds nothing else.
+        dir.ends_with(element.index?.to_string()).then(|| "**".to_owned())
+    }
+
+    /// Looks for what earlier downloads have left of `text` in `top`, or at `top` itself if a path `is_renamed` so.
+    fn compare_with_earlier(&self, top: &Path, text: &str, is_renamed: bool, all: &Tree) {
+        let local = if is_renamed || is_pattern(text) { top.to_owned() } else { top.join(text) };
+        let may_go_into_directory =
+            is_renamed && !is_pattern(text) && all.get(text.as_bytes()) != Some(&Entry::Dir);
+        if !(may_go_into_directory && local.is_dir()) {
+            self.leftovers().compare_with_earlier(&local, text, all);
         }
     }
 
@@ -167,17 +220,19 @@ impl Download {
         dir: &Path,
         tree: Tree,
     ) -> Result<Tree, Error> {
-        if let Some(index) = element.index
-            && let Some((sample, _)) = tree.entries().find(|(_, entry)| **entry != Entry::Dir)
-        {
-            self.leftovers().note_element(dir, index, Path::new(OsStr::from_bytes(sample)));
+        if let Some(index) = element.index {
+            let sample = tree.entries().find(|(_, entry)| **entry != Entry::Dir);
+            let sample = sample.map(|(path, _)| Path::new(OsStr::from_bytes(path)));
+            self.leftovers().note_element(dir, index, sample);
         }
 
         let mut tree = tree.without_originals(dir, &self.destination.originals)?;
         if element.is_in_place {
             tree = self.in_place.claim(&element.id, dir, tree)?;
         }
-        self.edits().spare(element, dir, tree)
+        let tree = self.edits().spare(element, dir, tree)?;
+        self.leftovers().note_brought(dir, &tree, !element.is_unsuccessful);
+        Ok(tree)
     }
 
     /// Fails if a file of the run is not where it belongs. Where failures `are_reported` anyway, their files do not count.

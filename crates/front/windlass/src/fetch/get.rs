@@ -69,14 +69,7 @@ impl Get {
         }
 
         let text = self.path_with(values)?;
-        let pattern = files::pattern(&text).ok()?;
-        let is_named = |path: &[u8]| {
-            Path::new(OsStr::from_bytes(path)).ancestors().any(|path| match &pattern {
-                Some(pattern) => !path.is_empty() && pattern.is_match(path),
-                None => path == Path::new(&text),
-            })
-        };
-        if !all.are_originals(is_named, originals) {
+        if !all.are_originals(matcher(&text)?, originals) {
             return None;
         }
         Some(if text.is_empty() { ".".to_owned() } else { text })
@@ -139,6 +132,17 @@ impl Get {
         note_left_out(&dir, &left_out);
         Ok((dir, tree))
     }
+}
+
+/// Tells whether a path or pattern names a file, or a directory above it; `None` if it is invalid.
+pub(super) fn matcher(text: &str) -> Option<impl Fn(&[u8]) -> bool> {
+    let pattern = files::pattern(text).ok()?;
+    Some(move |path: &[u8]| {
+        Path::new(OsStr::from_bytes(path)).ancestors().any(|path| match &pattern {
+            Some(pattern) => !path.is_empty() && pattern.is_match(path),
+            None => path == Path::new(text),
+        })
+    })
 }
 
 /// Refuses a named path that is a link to something that was neither kept nor is here. It would look like a result.

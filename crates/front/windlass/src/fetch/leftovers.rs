@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use files::Tree;
 
+use super::origins::Origins;
 use crate::failure::Failure;
 use crate::show::out;
 
@@ -14,10 +15,10 @@ use crate::show::out;
 const NAMED_MAX: usize = 5;
 const FOUND_MAX: usize = 10_000;
 
-#[derive(Default)]
 pub(super) struct Leftovers {
-    paths: BTreeSet<PathBuf>,
-    has_deleted_upload: bool,
+    origins: Origins,
+    /// Each with whether it would pass for a result.
+    paths: BTreeMap<PathBuf, bool>,
     /// By the directory that holds their numbered directories.
     sweeps: BTreeMap<PathBuf, Numbered>,
 }
@@ -26,11 +27,15 @@ pub(super) struct Leftovers {
 struct Numbered {
     indices: BTreeSet<u32>,
     /// A file of an element, by which the directories of a sweep differ from other numbered ones.
-    sample: PathBuf,
+    sample: Option<PathBuf>,
     replaces: bool,
 }
 
 impl Leftovers {
+    pub(super) fn new(origins: Origins) -> Leftovers {
+        Leftovers { origins, paths: BTreeMap::new(), sweeps: BTreeMap::new() }
+    }
+
     /// Notes what is in `local`, but not in the directory `named` of `all`.
     pub(super) fn compare(
         &mut self,
@@ -48,27 +53,71 @@ impl Leftovers {
             if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
                 self.compare(&here, &there, all, was_uploaded);
             } else if all.get(there.as_os_str().as_bytes()).is_none() {
-                self.has_deleted_upload |= was_uploaded(&here);
-                self.paths.insert(here);
+                let is_result = was_uploaded(&here);
+                *self.paths.entry(here).or_default() |= is_result;
             }
         }
     }
 
-    /// Notes that the file `sample` goes to `dir`, which may be named after the index.
-    pub(super) fn note_element(&mut self, dir: &Path, index: u32, sample: &Path) {
+    /// Notes what earlier downloads have left of a path or pattern, as [`Origins::remaining`] finds it.
+    pub(super) fn compare_with_earlier(&mut self, local: &Path, text: &str, all: &Tree) {
+        for (path, is_result) in self.origins.remaining(local, text, all) {
+            *self.paths.entry(path).or_default() |= is_result;
+        }
+    }
+
+    /// Notes that `tree` is written to `dir`.
+    pub(super) fn note_brought(&mut self, dir: &Path, tree: &Tree, has_succeeded: bool) {
+        self.origins.note_brought(dir, tree, has_succeeded);
+    }
+
+    /// Notes that the files of an element go to `dir`, which may be named after the index. `sample` is one of them.
+    pub(super) fn note_element(&mut self, dir: &Path, index: u32, sample: Option<&Path>) {
         let Some(parent) = dir.parent() else { return };
-        if dir.ends_with(index.to_string()) {
-            let sweep = self.sweeps.entry(Path::new(".").join(parent)).or_default();
-            sweep.indices.insert(index);
+        if !dir.ends_with(index.to_string()) {
+            return;
+        }
+
+        let sweep = self.sweeps.entry(Path::new(".").join(parent)).or_default();
+        sweep.indices.insert(index);
+        if let Some(sample) = sample {
             sweep.replaces |= dir.join(sample).exists();
-            sample.clone_into(&mut sweep.sample);
+            sweep.sample = Some(sample.to_owned());
         }
     }
 
     /// Names them. Fails if they would pass for results of a run with so many elements.
     pub(super) fn finish(&mut self, id: &str, elements: u64) -> Result<(), Failure> {
-        let mut is_mixed = self.has_deleted_upload;
+        self.find_larger_sweeps(elements);
+        // Another element or another `--get` may have brought what one lacks.
+        self.paths.retain(|path, _| !self.origins.is_brought(path));
+        let is_mixed = self.paths.values().any(|is_result| *is_result);
+        self.origins.write(is_mixed);
+
+        // A failure names only what has to go.
+        self.paths.retain(|_, is_result| *is_result == is_mixed);
+        if self.paths.is_empty() {
+            return Ok(());
+        }
+
+        let quoted =
+            |path: &PathBuf| format!("`{}`", path.strip_prefix(".").unwrap_or(path).display());
+        let names = Vec::from_iter(self.paths.keys().take(NAMED_MAX).map(quoted)).join(", ");
+        let more = if self.paths.len() > NAMED_MAX { " and more" } else { "" };
+        let text = format!("among the fetched files, but not from `{id}`: {names}{more}");
+        if is_mixed {
+            return Err(Failure::new(text).hint(format!(
+                "delete them, or get a clean copy with `windlass artifact get '{id}' --to DIR`"
+            )));
+        }
+        out::note(text);
+        Ok(())
+    }
+
+    /// Notes the numbered directories that belong to none of so many elements.
+    fn find_larger_sweeps(&mut self, elements: u64) {
         for (parent, sweep) in &self.sweeps {
+            let Some(sample) = &sweep.sample else { continue };
             // After a download of some elements, the other directories may well be of this run.
             if sweep.indices.len() as u64 != elements {
                 continue;
@@ -79,27 +128,10 @@ impl Leftovers {
             for entry in fs::read_dir(parent).into_iter().flatten().flatten() {
                 let index = entry.file_name().to_str().and_then(|name| name.parse::<u32>().ok());
                 let is_other = index.is_some_and(|index| !sweep.indices.contains(&index));
-                if is_other && entry.path().join(&sweep.sample).exists() {
-                    is_mixed |= starts_anew;
-                    self.paths.insert(entry.path());
+                if is_other && entry.path().join(sample).exists() {
+                    self.paths.insert(entry.path(), starts_anew);
                 }
             }
         }
-        if self.paths.is_empty() {
-            return Ok(());
-        }
-
-        let quoted =
-            |path: &PathBuf| format!("`{}`", path.strip_prefix(".").unwrap_or(path).display());
-        let names = Vec::from_iter(self.paths.iter().take(NAMED_MAX).map(quoted)).join(", ");
-        let more = if self.paths.len() > NAMED_MAX { " and more" } else { "" };
-        let text = format!("among the fetched files, but not from `{id}`: {names}{more}");
-        if is_mixed {
-            return Err(Failure::new(text).hint(format!(
-                "delete them, or get a clean copy with `windlass artifact get '{id}' --to DIR`"
-            )));
-        }
-        out::note(text);
-        Ok(())
     }
 }

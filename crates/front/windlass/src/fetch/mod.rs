@@ -5,6 +5,7 @@ mod edits;
 mod get;
 mod in_place;
 mod leftovers;
+mod origins;
 mod record;
 
 use std::collections::BTreeSet;

@@ -6,10 +6,10 @@
 use std::fs::{self, DirBuilder, File};
 use std::io::Write;
 use std::os::unix::fs::DirBuilderExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use files::FileVersion;
+use files::{Entry, FileVersion};
 use proto::api::RunSummary;
 
 use super::Destination;
@@ -77,6 +77,23 @@ pub(super) fn add_versions(family: &str, versions: &[FileVersion]) -> Option<()>
     let bytes = Vec::from_iter(numbers.flat_map(u64::to_le_bytes));
     let path = make_dir()?.join(format!("{family}.versions"));
     File::options().create(true).append(true).open(path).ok()?.write_all(&bytes).ok()
+}
+
+fn name_of_origins(directory: &Path) -> String {
+    format!("{:x}.origins", FileVersion::of(directory, &Entry::Dir).place)
+}
+
+/// What is known about the files that were downloaded from within this directory.
+pub(super) fn read_origins(directory: &Path) -> Option<Vec<u8>> {
+    fs::read(dir()?.join(name_of_origins(directory))).ok()
+}
+
+/// Replaces that in one step, since another download may be reading it.
+pub(super) fn write_origins(directory: &Path, bytes: &[u8]) -> Option<()> {
+    let path = make_dir()?.join(name_of_origins(directory));
+    let unfinished = path.with_extension(format!("{}.new", std::process::id()));
+    fs::write(&unfinished, bytes).ok()?;
+    fs::rename(unfinished, path).ok()
 }
 
 /// Waits for other downloads that hold the lock of this name, and keeps them waiting until the file is closed.

@@ -160,7 +160,7 @@ fn the_download_of_an_incomplete_sweep_fails() {
 fn files_of_an_earlier_run_are_named() {
     let node = Home::new().up();
     done(sh(&node, "--get out", "mkdir out; touch out/a out/b"));
-    let second = sh(&node, "--get out", "mkdir out; touch out/a");
+    let second = sh(&node, "--get out", "mkdir out; touch out/a out/c");
     assert!(second.to_string().contains("not from `2`: `out/b`"), "{second}");
     done(second);
     refused(sh(&node, "--upload out --get out", "rm out/b; echo new > out/a"), "`out/b`");
@@ -168,6 +168,58 @@ fn files_of_an_earlier_run_are_named() {
     done(sh(&node, "--array 1-3 --get m", "touch m"));
     refused(sh(&node, "--array 1-2 --get m", "touch m"), "not from `5`: `3`");
     done(sh(&node, "--array 4-5 --get m", "touch m"));
+}
+
+#[test]
+fn fewer_matches_than_before_fail_the_download() {
+    let node = Home::new().up();
+    write(&node, "input.csv", "mine");
+    done(sh(&node, "--get *.csv", "touch a.csv b.csv c.csv"));
+    write(&node, "c.csv", "edited");
+
+    let fewer = sh(&node, "--get *.csv", "touch a.csv");
+    let text = fewer.to_string();
+    assert!(!text.contains("`input.csv`") && !text.contains("`c.csv`"), "{text}");
+    refused(fewer, "not from `2`: `b.csv`");
+    refused(line(&node, "artifact get 2"), "not from `2`: `b.csv`");
+
+    std::fs::remove_file(node.home().path().join("b.csv")).unwrap();
+    done(line(&node, "artifact get 2"));
+}
+
+#[test]
+fn runs_may_add_to_a_collection() {
+    let node = Home::new().up();
+    for name in ["a", "b", "a"] {
+        done(sh(&node, "--get *.png", &format!("touch {name}.png")));
+    }
+    for name in ["a", "b"] {
+        done(sh(&node, "--get out", &format!("mkdir out; touch out/latest out/{name}")));
+    }
+    for values in ["1,2", "2"] {
+        done(line(&node, &format!("run --matrix s={values} --get m-{{s}} -- touch m-{{s}}")));
+    }
+}
+
+#[test]
+fn an_element_without_files_does_not_keep_those_of_an_earlier_run() {
+    for (flags, script, old) in [
+        ("--array 1-3 --get-optional m", "touch m", "`2/m`"),
+        ("--array 1-3 --get @changed=all", "touch m", "`all/2/m`"),
+        ("--matrix s=1,2,3 --get-optional m-{s}", "touch m-$WINDLASS_ITEM_S", "`m-2`"),
+    ] {
+        let node = Home::new().up();
+        done(sh(&node, flags, script));
+        refused(sh(&node, flags, &format!("test $WINDLASS_INDEX = 2 || {script}")), old);
+        refused(line(&node, "artifact get 2"), old);
+    }
+}
+
+#[test]
+fn what_only_a_failure_leaves_is_no_old_result() {
+    let node = Home::new().up();
+    sh(&node, "--get-optional crash", "touch crash; exit 3");
+    done(sh(&node, "--get-optional crash", "true"));
 }
 
 #[test]
