@@ -10,7 +10,7 @@ use client::Client;
 use files::{Entry, Error, FileVersion, Tree};
 use model::job::normal_path;
 use model::job::sweep::{Values, is_pattern};
-use model::{JobSpec, Sweep, TaskFiles, TaskSpec};
+use model::{JobSpec, Sweep, TaskFiles, TaskSpec, Upload};
 use proto::api::{ElementArtifacts, GetRunResponse, RunSummary};
 
 use super::edits::Edits;
@@ -109,7 +109,7 @@ impl Download {
             let is_renamed = matches!(layout, Layout::Single) && get.here.is_some();
             if let Some(named) = Download::named_directory(get, element, all, &values) {
                 let local = if is_renamed { top.clone() } else { top.join(&named) };
-                self.compare(&local, &named, all);
+                self.compare(element, &local, &named, all);
             }
             if let Some(text) = self.own_files(element, &get.path, &top, &values) {
                 self.compare_with_earlier(&top, &text, is_renamed, all);
@@ -144,7 +144,7 @@ impl Download {
         let Ok(values) = self.values(element) else { return };
         for get in &self.destination.gets {
             if let Some(named) = Download::named_directory(get, element, all, &values) {
-                self.compare(&dir.join(&named), &named, all);
+                self.compare(element, &dir.join(&named), &named, all);
             }
         }
 
@@ -203,14 +203,21 @@ impl Download {
         is_directory.then(|| PathBuf::from(named))
     }
 
-    fn compare(&self, local: &Path, named: &Path, all: &Tree) {
+    fn compare(&self, element: &ElementArtifacts, local: &Path, named: &Path, all: &Tree) {
         // Only an upload that was in this directory of the task can have been deleted from it.
         let is_own_place = Path::new(".").join(local)
             == Path::new(".").join(&self.destination.directory).join(named);
         let was_uploaded = |path: &Path| {
             is_own_place && self.edits().was_uploaded(FileVersion::of(path, &Entry::Dir).place)
         };
-        self.leftovers().compare(local, named, all, &was_uploaded);
+
+        // An upload of a directory further up, such as `.`, takes old outputs along by accident.
+        let uploads =
+            self.tasks.get(&element.task).into_iter().flat_map(|task| &task.files.uploads);
+        let places =
+            uploads.filter_map(|upload| Some(PathBuf::from(Upload::parts(&upload.path).ok()?.1)));
+        let inputs = Vec::from_iter(places.filter(|place| place.starts_with(named)));
+        self.leftovers().compare(local, named, all, &inputs, &was_uploaded);
     }
 
     /// What may be written of a tree that goes to `dir`.

@@ -36,12 +36,14 @@ impl Leftovers {
         Leftovers { origins, paths: BTreeMap::new(), sweeps: BTreeMap::new() }
     }
 
-    /// Notes what is in `local`, but not in the directory `named` of `all`.
+    /// Notes what is in `local`, but not in the directory `named` of `all`. `inputs` are the paths in the task
+    /// that the user has uploaded on purpose.
     pub(super) fn compare(
         &mut self,
         local: &Path,
         named: &Path,
         all: &Tree,
+        inputs: &[PathBuf],
         was_uploaded: &dyn Fn(&Path) -> bool,
     ) {
         for entry in fs::read_dir(local).into_iter().flatten().flatten() {
@@ -51,9 +53,11 @@ impl Leftovers {
             let here = entry.path();
             let there = named.join(entry.file_name());
             if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
-                self.compare(&here, &there, all, was_uploaded);
+                self.compare(&here, &there, all, inputs, was_uploaded);
             } else if all.get(there.as_os_str().as_bytes()).is_none() {
-                let is_result = was_uploaded(&here);
+                let is_input = inputs.iter().any(|input| there.starts_with(input))
+                    && !self.origins.was_fetched(&here);
+                let is_result = !is_input && was_uploaded(&here);
                 *self.paths.entry(here).or_default() |= is_result;
             }
         }

@@ -116,6 +116,12 @@ impl Origins {
         remaining
     }
 
+    /// Whether a file is as an earlier download has left it.
+    pub(super) fn was_fetched(&self, path: &Path) -> bool {
+        let Some(key) = self.key(path) else { return false };
+        self.earlier.get(&key).is_some_and(|origin| Stamp::of(&key) == Some(origin.stamp))
+    }
+
     /// Notes that this download writes `tree` to `dir`.
     pub(super) fn note_brought(&mut self, dir: &Path, tree: &Tree, has_succeeded: bool) {
         for (path, _) in tree.entries().filter(|(_, entry)| **entry != Entry::Dir) {

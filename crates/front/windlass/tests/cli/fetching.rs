@@ -171,6 +171,23 @@ fn files_of_an_earlier_run_are_named() {
 }
 
 #[test]
+fn a_task_may_delete_its_inputs() {
+    for (flags, may_delete) in [
+        ("--upload work/data --get work/data", true),
+        ("--upload work/data/in --get work/data", true),
+        ("--upload work --get work/data/in.gz", true),
+        ("--upload work --get work/data", false),
+    ] {
+        let node = Home::new().up();
+        std::fs::create_dir_all(node.home().path().join("work/data")).unwrap();
+        write(&node, "work/data/in", "raw");
+        let ran = sh(&node, flags, "mv work/data/in work/data/in.gz");
+        assert_eq!(ran.0.status.success(), may_delete, "{flags}: {ran}");
+        assert_eq!([read(&node, "work/data/in"), read(&node, "work/data/in.gz")], ["raw", "raw"]);
+    }
+}
+
+#[test]
 fn fewer_matches_than_before_fail_the_download() {
     let node = Home::new().up();
     write(&node, "input.csv", "mine");
