@@ -2,6 +2,7 @@
 
 use std::cell::OnceCell;
 use std::ffi::OsString;
+use std::fs::Metadata;
 use std::path::{Path, PathBuf};
 
 use model::job::sweep::Sweep;
@@ -12,6 +13,9 @@ use super::each_file;
 use super::items::{self, Source};
 use super::rows::{OddRow, Rows, separator};
 use crate::failure::Failure;
+
+/// The largest list that is read a second time.
+const SMALL_LIST_BYTES_MAX: u64 = 1 << 20;
 
 #[derive(clap::Args, Debug)]
 #[command(group = clap::ArgGroup::new("list").conflicts_with("matrix"))]
@@ -131,6 +135,20 @@ impl ElementArgs {
             return Err(refused("it has no items: there is nothing to run".to_owned()));
         }
         Ok(items)
+    }
+
+    /// The same for a small list that can be read after its upload, unlike a pipe. Any other has none.
+    pub(super) fn items_if_few(&self) -> Vec<Vec<u8>> {
+        let Some(source) = self.list() else { return Vec::new() };
+        let bytes = match source.content {
+            Some(content) => Some(content.len() as u64),
+            None if items::is_stdin(source.path) => None,
+            None => source.path.metadata().ok().filter(Metadata::is_file).map(|file| file.len()),
+        };
+        if bytes.is_none_or(|bytes| bytes > SMALL_LIST_BYTES_MAX) {
+            return Vec::new();
+        }
+        self.items().unwrap_or_default()
     }
 
     /// The upload that brings each element its file.

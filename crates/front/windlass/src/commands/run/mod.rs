@@ -303,7 +303,7 @@ async fn command(args: &Args, target: &Target, verbose: bool) -> Result<u8, Fail
         None => {
             job.alerts = args.alerts.alerts();
             if args.job.cwd.is_none() {
-                named_files::expect(&mut job.tasks[0], here);
+                named_files::expect(&mut job.tasks[0], &args.job.elements.items_if_few(), here);
             }
             start(args, client, Work::Job(job, originals), verbose).await
         }
