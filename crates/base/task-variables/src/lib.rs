@@ -50,9 +50,6 @@ pub const PERIOD_START: &str = "WINDLASS_PERIOD_START";
 pub const PERIOD_END: &str = "WINDLASS_PERIOD_END";
 /// What its children inherit, for `run --file`.
 pub const INHERITANCE: &str = "WINDLASS_INHERITANCE";
-/// When its run was submitted, in Unix milliseconds, if the files that its elements share are to start empty.
-/// The command does not see it.
-pub const EMPTY_SINCE: &str = "WINDLASS_EMPTY_SINCE";
 /// The file for its result.
 pub const RESULT: &str = "WINDLASS_RESULT";
 /// The file for its list of items.

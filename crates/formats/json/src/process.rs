@@ -55,7 +55,7 @@ pub struct Process {
     /// A file on the node that gets a copy of standard error, with the same placeholders as `output`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
-    /// Whether the first attempt appends to the `output` and `error` files. Later attempts always do.
+    /// Whether every attempt appends to the `output` and `error` files. Elements that share `output` need this.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub append: bool,
     /// Set by `sbatch` and `srun`. Such a task gets Slurm's variables, and a token for the runs of its owner.

@@ -14,8 +14,8 @@ pub struct OutputFiles {
     pub stdout: String,
     /// The file for standard error; empty for none of its own.
     pub stderr: String,
-    /// Whether every attempt keeps what is in them. Without it, that holds for the rows of its run in
-    /// a shared file, after a checkpoint, and for the errors of earlier attempts in `stderr`.
+    /// Whether every attempt keeps what is in them. Without it, that holds for elements that share
+    /// a file, after a checkpoint, and for the errors of earlier attempts in `stderr`.
     pub append: bool,
 }
 
@@ -47,14 +47,26 @@ impl OutputFiles {
     pub fn has_any(&self) -> bool {
         !self.stdout.is_empty() || !self.stderr.is_empty()
     }
+
+    /// Whether elements that run on different nodes have none of these files in common.
+    pub fn differ_between_nodes(&self) -> bool {
+        let differs = |pattern: &str| name_for(pattern, 1, "a") != name_for(pattern, 2, "b");
+        [&self.stdout, &self.stderr].into_iter().all(|name| !is_kept(name) || differs(name))
+    }
 }
 
 /// Whether the elements of an array get the same name from this pattern, at least on one node.
 pub fn is_shared(pattern: &str) -> bool {
-    let name = |index: u32| {
-        Placeholders { id: index.into(), index, ..Placeholders::default() }.expand(pattern).ok()
-    };
-    name(1) == name(2)
+    name_for(pattern, 1, "") == name_for(pattern, 2, "")
+}
+
+/// Whether this pattern names a file that keeps what is written to it.
+pub fn is_kept(pattern: &str) -> bool {
+    !pattern.is_empty() && pattern != "/dev/null"
+}
+
+fn name_for(pattern: &str, index: u32, node: &str) -> Option<String> {
+    Placeholders { id: index.into(), index, node, ..Placeholders::default() }.expand(pattern).ok()
 }
 
 impl Placeholders<'_> {

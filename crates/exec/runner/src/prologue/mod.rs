@@ -10,7 +10,6 @@ mod file_writer;
 mod named_file;
 pub(crate) mod notice;
 mod output_mark;
-mod shared_file;
 mod slurm;
 mod terminal;
 mod terminal_client;
@@ -94,12 +93,7 @@ fn prepare(words: Vec<OsString>, mut starting: Starting) -> io::Result<Command> 
         }
         let name = values.expand(pattern).map_err(io::Error::other)?;
         let is_shared = order.has_siblings && !must_truncate && is_shared(pattern);
-        let opened = NamedFile::open(name.clone(), append, is_shared).and_then(|file| {
-            if is_shared && let Ok(since_ms) = variable(task_variables::EMPTY_SINCE).parse() {
-                file.drop_earlier_runs(since_ms)?;
-            }
-            Ok(file)
-        });
+        let opened = NamedFile::open(name.clone(), append, is_shared);
         opened.map(Some).map_err(|error| {
             // Another node may do better. It would not with a relative path, whose working directory exists.
             let lacks_directory = |errno: i32| errno == libc::ENOENT && pattern.starts_with('/');
@@ -144,7 +138,6 @@ fn prepare(words: Vec<OsString>, mut starting: Starting) -> io::Result<Command> 
         Command::new(program)
     };
     let stdin = order.stdin.map(|bytes| StdinFile::new(&bytes)?.open()).transpose()?;
-    command.env_remove(task_variables::EMPTY_SINCE);
     command.args(arguments).stdin(stdin.map_or_else(Stdio::null, Stdio::from));
     if !order.terminal.is_empty() {
         terminal::attach(&order.terminal, &mut command, order.has_shim)?;

@@ -32,7 +32,7 @@ pub(super) trait Backlog {
 
 impl NamedFile {
     /// Always for appending, since steps and other elements may write to the same file. A shared one
-    /// is only emptied by [`Self::drop_earlier_runs`].
+    /// is never emptied: no element knows whether it is the first.
     pub(super) fn open(name: String, append: bool, is_shared: bool) -> io::Result<NamedFile> {
         let opened = File::options().create(true).append(true).open(&name).and_then(|file| {
             let meta = file.metadata()?;
@@ -47,11 +47,6 @@ impl NamedFile {
 
     pub(super) fn name(&self) -> &str {
         &self.name
-    }
-
-    /// Empties a shared file, unless it was written since the run was submitted.
-    pub(super) fn drop_earlier_runs(&self, submitted_ms: u64) -> io::Result<()> {
-        super::shared_file::empty_once(&self.file, submitted_ms)
     }
 
     /// The same file for another stream.

@@ -46,13 +46,14 @@ pub(super) fn order(
         spec.items.is_some() || spec.array.as_ref().is_some_and(|array| array.first != array.last);
     // Only the first member of a batch job on several nodes has its files.
     let is_slurm_gang = slurm.is_some() && spec.gang.is_some();
+    let has_own_files = spec.each_node.is_some() && files.differ_between_nodes();
     let continues = spec.checkpoint.as_ref().is_some_and(|checkpoint| checkpoint.from.is_some());
     let saves_itself = spec.checkpoint.as_ref().is_some_and(|checkpoint| !checkpoint.criu);
     let is_cut_back = saves_itself && !files.append && slurm.is_none();
 
     Some(Prologue {
         checkpoint_dir: if is_cut_back { staged.checkpoint_dir.clone() } else { String::new() },
-        has_siblings: is_several && !is_slurm_gang,
+        has_siblings: is_several && !is_slurm_gang && !has_own_files,
         masked: masked.collect(),
         output: files.stdout,
         error: files.stderr,

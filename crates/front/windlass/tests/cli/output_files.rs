@@ -12,22 +12,24 @@ fn run(node: &Node, flags: &str, script: &str) -> crate::node::CommandOutput {
 }
 
 #[test]
-fn a_shared_file_starts_empty_unless_it_is_appended_to() {
+fn a_shared_file_that_keeps_its_content_gets_a_warning() {
     let node = Home::new().up();
-    for (flag, expected) in [("", "new\nnew\n"), (" --append", "old\nnew\nnew\n")] {
-        let path = node.home().path().join("same");
-        std::fs::write(&path, "old\n").unwrap();
-        std::fs::File::open(&path).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
-        let flags = format!("--array 1-2 --output same{flag}");
-        done(run(&node, &flags, "echo new$WINDLASS_EMPTY_SINCE"));
-        assert_eq!(read(&node, "same"), expected);
+    for (flags, warns) in [
+        ("--array 1-2 --output %a --error %A", true),
+        ("--array 1-2 --output %j --error /dev/null", false),
+        ("--array 1-2 --output same --append", false),
+        ("--output same", false),
+    ] {
+        let ran = run(&node, &format!("-d {flags}"), "true");
+        assert_eq!(testkit::text(&ran.0.stderr).contains("is not emptied first"), warns, "{ran}");
     }
 }
 
 #[test]
-fn elements_that_share_a_file_keep_all_their_lines() {
+fn elements_share_a_file_only_as_a_log_and_keep_all_their_lines() {
     let node = Home::new().up();
-    done(run(&node, "--array 1-3 --parallel 1 --output all", "echo $WINDLASS_INDEX"));
+    refused(run(&node, "--array 1-3 --output all", "true"), "--keep-order");
+    done(run(&node, "--array 1-3 --parallel 1 --output all --append", "echo $WINDLASS_INDEX"));
     assert_eq!(read(&node, "all"), "1\n2\n3\n");
 }
 

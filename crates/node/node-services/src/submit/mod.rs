@@ -6,6 +6,7 @@ pub(crate) mod gpu_slices;
 pub(crate) mod links;
 pub(crate) mod missing_nodes;
 mod payload;
+mod shared_output;
 
 pub(crate) use admission::Admission;
 use bytes::Bytes;
@@ -187,7 +188,7 @@ impl Submissions<'_> {
 
     /// Only a job with limits pays for asking the leader about the nodes.
     async fn warnings(&self, spec: &JobSpec) -> Result<Vec<String>, Refused> {
-        let mut warnings = Vec::new();
+        let mut warnings = Vec::from_iter(spec.tasks.iter().find_map(shared_output::warning));
         warnings.extend(missing_nodes::warnings(&self.state.applied_view().state, spec));
         warnings.extend(gpu_slices::warning(&self.state.applied_view().state, spec));
         if spec.tasks.iter().any(|task| !task.limits.controllers().is_empty()) {

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use super::{Fault, Faults, placeholders};
 use crate::job::code::programs;
 use crate::job::graph::reference;
+use crate::job::output::{is_kept, is_shared};
 use crate::job::sweep::{may_name, path_part_in, variable};
 use crate::job::{JobSpec, TaskFiles, TaskSpec, Upload, normal_path};
 
@@ -64,6 +65,7 @@ fn problems(task: &TaskSpec, has_params: bool) -> impl Iterator<Item = (&'static
     of_files
         .chain(unfilled_in_files(task))
         .chain(files.into_iter().filter_map(|(field, file)| Some((field, lost_file(task, file)?))))
+        .chain(shared_stdout(task).map(|problem| ("process.output", problem)))
         .chain(uploads_with_one_name(task).map(|problem| ("files", problem)))
         .chain(of_nodes)
         .chain(value_in_script(task, has_params).map(|problem| ("command", problem)))
@@ -99,6 +101,27 @@ fn lost_file(task: &TaskSpec, file: &str) -> Option<String> {
     };
     (!task.files.artifacts.iter().any(keeps)).then(|| {
         format!("`{file}` would be removed with the task's directory; name it in `--get` or `artifacts` too, or give an absolute path")
+    })
+}
+
+/// Says so if elements would share the file for their stdout, and nothing says that it is a log.
+///
+/// No element can tell its own rows or those of its run from the others, so none can remove any. The scripts of
+/// `sbatch` have to run unchanged, and Slurm keeps no data in such a file either.
+fn shared_stdout(task: &TaskSpec) -> Option<String> {
+    let files = &task.process.output;
+    let file = &files.stdout;
+    if files.append || task.process.slurm.is_some() || !is_kept(file) || !is_shared(file) {
+        return None;
+    }
+
+    let has_siblings = if task.each_node.is_some() {
+        !files.differ_between_nodes()
+    } else {
+        task.indices().count() > 1 || task.items.is_some() || task.graph.each.is_some()
+    };
+    has_siblings.then(|| {
+        format!("the elements would share `{file}`, which would keep the rows of earlier runs and of repeated attempts; put `%a` into the name, use `run --keep-order > FILE` for one file of data, or give `--append` for a log")
     })
 }
 
@@ -210,6 +233,30 @@ mod tests {
             task.files.has_directory = true;
             assert_eq!(lost_file(&task, file).is_some(), is_refused, "{cwd} {file} {artifact}");
         }
+    }
+
+    #[test]
+    fn elements_share_the_file_for_their_stdout_only_as_a_log() {
+        let is_refused = |file: &str, change: fn(&mut TaskSpec)| {
+            let mut task = task("true");
+            task.array = crate::ArraySpec::parse("1-2").ok();
+            task.process.output.stdout = file.into();
+            change(&mut task);
+            problems(&task, false).any(|(field, _)| field == "process.output")
+        };
+        for file in ["rows", "%A.csv", "%N.csv"] {
+            assert!(is_refused(file, |_| {}), "{file}");
+        }
+        for file in ["", "/dev/null", "%a.csv", "%j.csv"] {
+            assert!(!is_refused(file, |_| {}), "{file}");
+        }
+        assert!(!is_refused("rows", |task| task.array = None));
+        assert!(!is_refused("rows", |task| task.process.output.append = true));
+        assert!(!is_refused("rows", |task| {
+            task.process.slurm = Some(crate::job::slurm::SlurmJob::default());
+        }));
+        assert!(is_refused("rows", |task| task.each_node = Some(Box::default())));
+        assert!(!is_refused("%N.csv", |task| task.each_node = Some(Box::default())));
     }
 
     #[test]

@@ -231,12 +231,6 @@ fn task_for_node(state: &State, run: &Run, position: TaskPosition, ordinal: u32)
     if let Some(source) = &run.spec.source {
         task.env.extend(tick_variables(source));
     }
-    // A rerun of some elements adds to the rows of the others.
-    let files = &spec.process.output;
-    if files.has_any() && !files.append && run.rerun_of.is_none() && spec.indices().count() > 1 {
-        let name = task_variables::EMPTY_SINCE.to_owned();
-        task.env.push(job::Variable { name, value: run.submitted_ms.to_string() });
-    }
     if spec.graph.children {
         let inheritance = state.inheritance(&run.spec);
         if inheritance != model::definition::Inheritance::default() {

@@ -24,7 +24,7 @@ pub(super) struct ProcessArgs {
     /// Also write the output to FILE on the node: `logs/%A-%a.txt`
     ///
     /// `%A` stands for the run, `%a` for the index, `%N` for the node, and `%%` for `%`. The task's user opens it, from
-    /// the task's directory. Later attempts append to it.
+    /// the task's directory. Each attempt empties it first. Elements can share a file only as a log, with `--append`.
     #[arg(long, value_name = "FILE", value_parser = NonEmptyStringValueParser::new(), hide_short_help = true)]
     output: Option<String>,
     /// Write stderr to FILE instead of the `--output` file

@@ -285,8 +285,7 @@ fn elements_share_a_file_unless_they_are_told_to_truncate_it() {
     let site = Site::new();
     let script = "echo $SLURM_ARRAY_TASK_ID";
     assert_eq!(site.batch("-a 1-3%1", script), "1\n2\n3\n");
-    site.out("touch -d '1 minute ago' job.out");
-    assert_eq!(site.batch("-a 4-5%1", script), "4\n5\n");
+    assert_eq!(site.batch("-a 4-5%1", script), "1\n2\n3\n4\n5\n");
     assert_eq!(site.batch("-a 1-3%1 --open-mode=truncate", script), "3\n");
 }
 
