@@ -88,7 +88,8 @@ pub use pools::{Failures, Machine, Pool, Pools};
 pub use queue::{Queue, Shape};
 pub use record::{DecodeError, decode, decode_up_to, encode};
 pub use run::{
-    ActiveAttempt, Children, GraphRun, Progress, RetryState, Run, TaskResults, TaskRun, Verdict,
+    ActiveAttempt, Children, GraphRun, Progress, Resumed, RetryState, Run, TaskResults, TaskRun,
+    Verdict,
 };
 pub use runs::Runs;
 pub use sharing::Sharing;

@@ -34,7 +34,7 @@ pub struct Output {
     pub task: String,
     /// The index of the element.
     pub index: u32,
-    /// The number of the attempt.
+    /// The number of the attempt; 0 for what earlier runs have written before the checkpoint of a rerun.
     pub attempt: u32,
     /// The stream that it was written to.
     pub stream: Stream,

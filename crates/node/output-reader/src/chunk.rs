@@ -45,6 +45,9 @@ pub struct Chunk {
     pub gap: Gap,
     /// What precedes it, if the reader has begun here because it wanted only the end. It may then have no data.
     pub skipped: Option<Skipped>,
+    /// Whether its attempt is of an earlier run, and a rerun has continued from its checkpoint. Like `gap`, it is not
+    /// sent between nodes.
+    pub is_continued: bool,
 }
 
 /// What is known about the output that a mark stands for.
@@ -59,7 +62,15 @@ pub struct Gap {
 impl Chunk {
     /// A chunk that is not known to stand for a gap.
     pub fn new(attempt: Attempt, stream: u8, time_us: u64, data: Vec<u8>) -> Chunk {
-        Chunk { attempt, stream, time_us, data, gap: Gap::default(), skipped: None }
+        Chunk {
+            attempt,
+            stream,
+            time_us,
+            data,
+            gap: Gap::default(),
+            skipped: None,
+            is_continued: false,
+        }
     }
 
     /// A mark added by Windlass.

@@ -41,7 +41,11 @@ pub fn facts(events: &[Event], time_ms: u64, level: u32) -> Vec<Fact> {
 
 fn results(run: &Run) -> EndedResults {
     let kept = |(task, at): (&TaskRun, u32)| Some((at, task.results.as_ref()?.to_message()));
-    EndedResults { tasks: run.tasks.iter().zip(0..).filter_map(kept).collect(), is_kept: true }
+    EndedResults {
+        tasks: run.tasks.iter().zip(0..).filter_map(kept).collect(),
+        is_kept: true,
+        resumed: run.resumed.to_messages(),
+    }
 }
 
 fn change(change: &state_machine::Change, time_ms: u64) -> history::Change {

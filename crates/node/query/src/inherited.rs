@@ -4,9 +4,11 @@ use std::collections::BTreeSet;
 
 use history::{ElementRecord, History, Lookup, StateSet};
 use model::{RangeSet, RunId, TaskPosition};
-use state_machine::State;
+use prost::Message;
+use proto::record::EndedResults;
+use state_machine::{Resumed, State};
 
-use crate::element::older_runs;
+use crate::element::{OLDER_RUNS_MAX, older_runs};
 use crate::live::ended_of;
 use crate::resolve::{Resolved, rerun_of};
 use crate::view::View;
@@ -47,6 +49,66 @@ pub fn inherited(view: &View, history: &History, resolved: &Resolved) -> Vec<Res
     }
     inherited.reverse();
     inherited
+}
+
+/// The selected elements that continue from the checkpoints of older runs, in each run in which they
+/// had run before, the latest first.
+pub fn before_checkpoints(view: &View, history: &History, resolved: &Resolved) -> Vec<Resolved> {
+    let has_checkpoints = resolved.spec.tasks.iter().any(|task| task.checkpoint.is_some());
+    if !has_checkpoints || resolved.attempt.is_some() {
+        return Vec::new();
+    }
+
+    let mut left = resumed_among(view, history, resolved.run, &resolved.tasks);
+    let mut earlier = Vec::new();
+    let mut next = resolved.source(view);
+    for _ in 0..OLDER_RUNS_MAX {
+        if left.is_empty() {
+            break;
+        }
+        let Some(run) = next else { break };
+        let Lookup::Found(head) = history.head(run) else { break };
+        next = rerun_of(&head);
+
+        let tasks = take_own(history, run, &mut left);
+        if tasks.is_empty() {
+            continue;
+        }
+        for (task, ordinals) in resumed_among(view, history, run, &tasks) {
+            match left.iter_mut().find(|(other, _)| *other == task) {
+                Some((_, all)) => ordinals.ranges().for_each(|range| all.insert_range(range)),
+                None => left.push((task, ordinals)),
+            }
+        }
+        earlier.push(Resolved {
+            run,
+            spec: resolved.spec.clone(),
+            ended: Some(head),
+            tasks,
+            attempt: None,
+            whole: false,
+            indices: resolved.indices.clone(),
+        });
+    }
+    earlier
+}
+
+/// Those of these elements that a run has begun with a checkpoint.
+fn resumed_among(
+    view: &View,
+    history: &History,
+    run: RunId,
+    tasks: &[(TaskPosition, RangeSet)],
+) -> Vec<(TaskPosition, RangeSet)> {
+    let resumed = if let Some(live) = view.state.run(run) {
+        live.resumed.clone()
+    } else if let Lookup::Found(bytes) = history.job(run) {
+        Resumed::from_messages(&EndedResults::decode(&*bytes).unwrap_or_default().resumed)
+    } else {
+        Resumed::default()
+    };
+    let found = tasks.iter().map(|(task, ordinals)| (*task, resumed.among(*task, ordinals)));
+    found.filter(|(_, ordinals)| !ordinals.is_empty()).collect()
 }
 
 /// Removes the elements that have ended in this run itself from `left`, and returns them.

@@ -63,7 +63,7 @@ pub use graph::{RunGraph, graph};
 pub use heard::Heard;
 pub use history::{Need, Purged, RunFilter, StateSet};
 pub use history_reader::HistoryReader;
-pub use inherited::{inherited, kept_with_sources};
+pub use inherited::{before_checkpoints, inherited, kept_with_sources};
 pub use item::Item;
 pub use list::runs;
 pub use names::NamedRuns;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::{Actor, Artifacts, Cause, RunId, TaskState, level};
+use model::{Actor, Artifacts, Cause, RunId, TaskPosition, TaskState, level};
 use proto::job::Because;
 use proto::record::{Rerun, SubmitJob};
 
@@ -198,6 +198,7 @@ fn take_checkpoints(run: &mut Run, rerun: &Rerun) -> Result<(), Refusal> {
             }
             let checkpoint = Some(Artifacts::try_from(stored.clone())?);
             task.progress.set(*ordinal, Progress { checkpoint, ..Progress::default() });
+            run.resumed.insert(position as TaskPosition, *ordinal);
         }
     }
     Ok(())

@@ -10,6 +10,7 @@ mod children;
 mod graph;
 mod progress;
 mod results;
+mod resumed;
 mod sites;
 mod tasks;
 mod values;
@@ -30,6 +31,7 @@ pub(crate) use graph::Broken;
 pub use graph::{GraphCounts, GraphRun};
 pub use progress::{Progress, TaskProgress};
 pub use results::TaskResults;
+pub use resumed::Resumed;
 pub use sites::Sites;
 pub use tasks::Tasks;
 pub use values::NoValue;
@@ -52,6 +54,8 @@ pub struct Run {
     pub started_us: u64,
     /// The run that this one repeats in part and whose other results it carries over.
     pub rerun_of: Option<RunId>,
+    /// The elements that it has begun with the checkpoints of that run.
+    pub resumed: Resumed,
     /// Whether its timeout was changed, so that nodes may know another.
     pub has_new_timeout: bool,
     /// Whether it belongs to a registered job, and an attempt that has ended has written output.
@@ -337,6 +341,7 @@ impl Run {
             held: None,
             started_us: 0,
             rerun_of: None,
+            resumed: Resumed::default(),
             has_new_timeout: false,
             has_printed: false,
             is_output_told: false,

@@ -266,6 +266,7 @@ fn touched_run(id: RunId, run: &Run) -> Kind {
         has_printed: run.has_printed,
         is_output_told: run.is_output_told,
         rerun_of: run.rerun_of.map_or(0, |run| run.0),
+        resumed: run.resumed.to_messages(),
         results_bytes: run.results_bytes,
         sites: run.sites.to_messages(),
         graph: run.graph.as_ref().map(|graph| SnapshotGraph {

@@ -13,8 +13,8 @@ use proto::record::{
 use super::fields::{self, ItemResult};
 use crate::node::{Assigned, Loan};
 use crate::run::{
-    ActiveAttempt, Failure, GraphRun, Progress, QueuedLater, RetryState, Run, Sites, TaskResults,
-    TaskRun,
+    ActiveAttempt, Failure, GraphRun, Progress, QueuedLater, Resumed, RetryState, Run, Sites,
+    TaskResults, TaskRun,
 };
 
 /// A run whose tasks are being read.
@@ -59,6 +59,7 @@ impl RunBuilder {
         run.has_printed = item.has_printed;
         run.is_output_told = item.is_output_told;
         run.rerun_of = (item.rerun_of > 0).then_some(RunId(item.rerun_of));
+        run.resumed = Resumed::from_messages(&item.resumed);
         Ok(RunBuilder { id, run, tasks_read: 0 })
     }
 

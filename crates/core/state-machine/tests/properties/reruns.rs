@@ -24,6 +24,10 @@ impl Checkpoints {
                 _ => None,
             });
             for run in created.filter(is_rerun) {
+                let all = model::RangeSet::from_iter([0..=u32::MAX - 1]);
+                let resumed = state.run(run).unwrap().resumed.among(0, &all);
+                assert!(resumed.iter().eq(rerun.tasks[0].checkpoints.keys().copied()));
+
                 for (ordinal, stored) in &rerun.tasks[0].checkpoints {
                     self.0.insert((run, *ordinal), stored.tree[..].try_into().unwrap());
                 }

@@ -160,6 +160,25 @@ fn a_rerun_of_what_has_failed_continues_from_its_last_checkpoint() {
 }
 
 #[test]
+fn the_output_of_a_rerun_begins_before_its_checkpoint() {
+    let node = Home::new().up();
+    let script = format!(
+        "if test -e $WINDLASS_CHECKPOINT/n; then test -e fixed || {{ echo torn; exit 1; }}; echo rest; exit; fi; {SAVES}; exit 85"
+    );
+    run(&node, "--checkpoint-every 1s", &script);
+    node.windlass(&["rerun", "--failed", "--wait", "1"]);
+    write(&node, "fixed", "");
+    let whole = "1 found .\nrest\n";
+    assert_eq!(done(node.windlass(&["rerun", "--failed", "--wait", "2"])), whole);
+    assert_eq!(done(node.windlass(&["logs", "3"])), whole);
+    assert_eq!(done(node.windlass(&["logs", "3", "--attempt", "1"])), "rest\n");
+
+    // A rerun of everything starts anew.
+    done(node.windlass(&["rerun", "--wait", "1"]));
+    assert_eq!(done(node.windlass(&["logs", "4"])), whole);
+}
+
+#[test]
 fn a_timeout_takes_a_checkpoint_for_a_rerun_or_a_retry() {
     let node = Home::new().up();
     let script = format!(

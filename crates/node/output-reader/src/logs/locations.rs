@@ -14,8 +14,31 @@ const TASKS_FEW_MAX: usize = 16;
 /// Finished attempts that may have produced output, by node.
 pub(super) type EndedByNode = BTreeMap<NodeId, Vec<EndedAttempt>>;
 
+/// Which attempts of the selected elements are read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Attempts {
+    All,
+    /// Those that have stored a checkpoint, because a rerun continues from the last one. It repeats the work of the others.
+    Continued,
+}
+
+impl Attempts {
+    fn includes(self, fact: &AttemptFact) -> bool {
+        let outcome = &fact.outcome;
+        // An outcome may also name a checkpoint only to pass it on.
+        let has_saved = outcome.is_checkpointed()
+            || (outcome.has_saved_at_timeout() && outcome.results.checkpoint.is_some());
+        self == Attempts::All || has_saved
+    }
+}
+
 /// The selected attempts in history. Damaged records are reported as output of the node `own`.
-pub(super) fn ended(resolved: &Resolved, history: &History, own: NodeId) -> EndedByNode {
+pub(super) fn ended(
+    resolved: &Resolved,
+    history: &History,
+    own: NodeId,
+    attempts: Attempts,
+) -> EndedByNode {
     let run = resolved.run;
     let mut found = EndedByNode::new();
 
@@ -47,7 +70,9 @@ pub(super) fn ended(resolved: &Resolved, history: &History, own: NodeId) -> Ende
         for entry in entries {
             match entry {
                 ElementRecord::Attempt(fact) => {
-                    if resolved.attempt.is_some_and(|number| number != fact.number) {
+                    if resolved.attempt.is_some_and(|number| number != fact.number)
+                        || !attempts.includes(&fact)
+                    {
                         continue;
                     }
                     let attempt = attempt(fact.ordinal, fact.number);

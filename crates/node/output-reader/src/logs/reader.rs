@@ -16,7 +16,7 @@ use query::{HistoryReader, Resolved, View, Watchers};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
-use super::locations::{self, EndedByNode};
+use super::locations::{self, Attempts, EndedByNode};
 use super::retries::{PendingRead, RetryAction, RetryQueue, Silences};
 use super::start::Start;
 use crate::grep::{Grep, Pattern};
@@ -84,6 +84,7 @@ impl From<ReaderGone> for Interrupted {
 pub(super) struct Reader {
     context: ReaderContext,
     resolved: Resolved,
+    attempts: Attempts,
     options: LogsRequest,
     sender: mpsc::Sender<Result<(Chunk, BufferPermit), Refused>>,
     budget: ReaderBudget,
@@ -118,10 +119,17 @@ impl Reader {
             marked_lost: BTreeSet::new(),
             context,
             resolved,
+            attempts: Attempts::All,
             options,
             sender,
             budget: ReaderBudget::new(),
         }
+    }
+
+    /// Reads only these attempts of a run that has ended.
+    pub(super) fn of_attempts(mut self, attempts: Attempts) -> Reader {
+        self.attempts = attempts;
+        self
     }
 
     /// Reads until the end, or until the client disconnects.
@@ -460,7 +468,8 @@ impl Reader {
             Some(grep) => grep.add(chunk),
             None => Some(chunk),
         };
-        let Some(chunk) = chunk else { return Ok(()) };
+        let Some(mut chunk) = chunk else { return Ok(()) };
+        chunk.is_continued = self.attempts == Attempts::Continued;
         let permit = self.budget.take(chunk.data.len());
         self.sender.send(Ok((chunk, permit))).await.map_err(|_| ReaderGone)?;
         tokio::select! {
@@ -476,9 +485,12 @@ impl Reader {
     /// The selected attempts in history.
     async fn ended(&self) -> EndedByNode {
         let own = self.context.sources.own;
+        let attempts = self.attempts;
         self.context
             .history
-            .read_selected(&self.resolved, |history| locations::ended(&self.resolved, history, own))
+            .read_selected(&self.resolved, |history| {
+                locations::ended(&self.resolved, history, own, attempts)
+            })
             .await
     }
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use model::Attempt;
-use node_services::{Chunk, Logs, Refused, Skipped, Streams};
+use model::{Attempt, Element, RunId};
+use node_services::{Chunk, Logs, Refused, Streams};
 use proto::api::OutputChunk;
 use proto::api::logs_request::Streams as Wanted;
 use tonic::Status;
@@ -31,7 +31,7 @@ pub(crate) async fn forward<T>(
     responses: ResponseSender<T>,
     wrap: impl Fn(OutputChunk) -> T + Send,
 ) -> Result<(), Status> {
-    let mut offsets = Offsets::after(&preceding.skipped);
+    let mut offsets = Offsets::after(&preceding);
     while let Some(chunk) = logs.next_with_permit().await {
         let (chunk, waiting) = chunk.map_err(|refused| status(&refused))?;
         let attempt = chunk.attempt;
@@ -50,11 +50,14 @@ pub(crate) struct Offsets(BTreeMap<(Attempt, u8), u64>);
 
 impl Offsets {
     /// The offsets that a reader of all output would have reached.
-    fn after(skipped: &BTreeMap<Attempt, Skipped>) -> Offsets {
-        let streams = |(&attempt, skipped): (&Attempt, &Skipped)| {
-            [((attempt, 1), skipped.stdout_bytes), ((attempt, 2), skipped.stderr_bytes)]
-        };
-        Offsets(skipped.iter().flat_map(streams).collect())
+    fn after(preceding: &Preceding) -> Offsets {
+        let mut offsets = Offsets::default();
+        for (attempt, skipped) in &preceding.skipped {
+            let shown = shown_attempt(*attempt, preceding.continued.contains(attempt));
+            *offsets.0.entry((shown, 1)).or_default() += skipped.stdout_bytes;
+            *offsets.0.entry((shown, 2)).or_default() += skipped.stderr_bytes;
+        }
+        offsets
     }
 
     /// The message for the next chunk of `logs`.
@@ -64,7 +67,7 @@ impl Offsets {
             task: element.task,
             task_name: logs.task_name(element.task).to_owned(),
             index: element.index,
-            attempt: chunk.attempt.number,
+            attempt: shown_attempt(chunk.attempt, chunk.is_continued).number,
             stream: u32::from(chunk.stream),
             time_us: chunk.time_us,
             offset: self.advance(&chunk),
@@ -79,17 +82,25 @@ impl Offsets {
 
     /// The offset of the chunk in its stream.
     fn advance(&mut self, chunk: &Chunk) -> u64 {
-        let sent = self.0.entry((chunk.attempt, chunk.stream)).or_default();
+        let shown = shown_attempt(chunk.attempt, chunk.is_continued);
+        let sent = self.0.entry((shown, chunk.stream)).or_default();
         let offset = *sent;
         *sent += chunk.data.len() as u64;
         offset
     }
 }
 
+/// All that an element has written in earlier runs counts as its attempt 0. Each run counts its attempts from 1, and
+/// clients skip what they have seen under the same number.
+fn shown_attempt(attempt: Attempt, is_continued: bool) -> Attempt {
+    if !is_continued {
+        return attempt;
+    }
+    Attempt { element: Element { run: RunId(0), ..attempt.element }, number: 0 }
+}
+
 #[cfg(test)]
 mod tests {
-    use model::{Element, RunId};
-
     use super::*;
 
     #[test]

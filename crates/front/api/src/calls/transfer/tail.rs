@@ -1,7 +1,7 @@
 //! Finds the last lines of output. They are counted first and then read again, so that nothing has
 //! to be held back, however many are wanted. Both passes begin near the end of each attempt.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::Attempt;
@@ -17,6 +17,8 @@ const LAST_BYTES_MIN: u64 = 16 << 10;
 pub(crate) struct Preceding {
     /// What need not be read.
     pub(crate) skipped: BTreeMap<Attempt, Skipped>,
+    /// Those of these attempts that a rerun has continued.
+    pub(crate) continued: BTreeSet<Attempt>,
     /// Removes the rest.
     pub(crate) lines: LineSkipper,
 }
@@ -57,6 +59,7 @@ impl Preceding {
 #[derive(Default)]
 struct CountingPass {
     skipped: BTreeMap<Attempt, Skipped>,
+    continued: BTreeSet<Attempt>,
     all: LineCounter,
     /// The lines among which none was skipped, unless that holds for all.
     complete: Option<LineCounter>,
@@ -65,6 +68,9 @@ struct CountingPass {
 impl CountingPass {
     fn add(&mut self, chunk: &Chunk, since_ms: u64) {
         self.skipped.extend(chunk.skipped.map(|skipped| (chunk.attempt, skipped)));
+        if chunk.is_continued && chunk.skipped.is_some() {
+            self.continued.insert(chunk.attempt);
+        }
         if !is_since(chunk.time_us, since_ms) {
             return;
         }
@@ -83,7 +89,11 @@ impl CountingPass {
         if self.complete.is_some_and(|complete| complete.lines() <= lines.into()) {
             return None;
         }
-        Some(Preceding { skipped: self.skipped, lines: self.all.skip_to_last(lines) })
+        Some(Preceding {
+            skipped: self.skipped,
+            continued: self.continued,
+            lines: self.all.skip_to_last(lines),
+        })
     }
 }
 
