@@ -81,9 +81,9 @@ fn old_node(harness: &Harness, generator: &Path, runs: u64) -> Result<Node> {
     node.run(&["cluster", "snapshot", "save", &snapshot])?;
     node.stop()?;
 
-    // A restore skips a thousand run numbers for each earlier incarnation. The old runs get those.
+    // A restore skips a million run numbers for each earlier incarnation. The old runs get those.
     let data = node.data().display().to_string();
-    let incarnation = (runs.div_ceil(1_000) + 1).to_string();
+    let incarnation = (runs.div_ceil(1_000_000) + 1).to_string();
     let restore = ["cluster", "snapshot", "restore", &snapshot, "--replace", "--data-dir", &data];
     node.run(&[&restore[..], &["--incarnation", &incarnation]].concat())?;
     run_well(

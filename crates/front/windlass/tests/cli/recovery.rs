@@ -86,7 +86,7 @@ fn a_restored_cluster_continues_from_the_snapshot() {
     let restored = home.windlass(&restore);
     assert!(restored.to_string().contains("no secrets.key"), "{restored}");
     let next = done(restored);
-    assert!(next.contains("2, after 1") && next.contains("the next one is 1001"), "{next}");
+    assert!(next.contains("2, after 1") && next.contains("the next one is 1000001"), "{next}");
 
     let again = home.up_with(&LEASE);
     let why = again.windlass(&["why", "3"]).stdout();
@@ -108,7 +108,7 @@ fn a_restored_cluster_continues_from_the_snapshot() {
     let submits = CommandOutput(submits.env("WINDLASS_TOKEN", token.trim()).output().unwrap());
     let fence: u64 = done(submits).trim().parse().unwrap();
     assert_eq!(fence >> 48, 2);
-    assert_eq!(again.windlass(&["ps", "--json", "-a"]).json()["runs"][0]["run"], 1001);
+    assert_eq!(again.windlass(&["ps", "--json", "-a"]).json()["runs"][0]["run"], 1_000_001);
     let audit = done(again.windlass(&["audit"]));
     assert!(audit.contains("restore") && audit.contains("fire"), "{audit}");
     assert_eq!(again.windlass(&["usage", "--json"]).json()["is_complete"], false);
@@ -213,7 +213,7 @@ fn recovery_stops_old_tasks_before_repeating_them() {
     let [before, _, after, _] = written(4)[..] else { panic!("{:?}", read()) };
     assert!(before >> 48 == 1 && after >> 48 == 2, "{before} {after}");
     assert_eq!(done(node.windlass(&["logs", "1"])), "over\n", "ended runs are kept");
-    assert_eq!(done(node.windlass(&["run", "-d", "--", "true"])), "1001\n");
+    assert_eq!(done(node.windlass(&["run", "-d", "--", "true"])), "1000001\n");
     assert!(done(node.windlass(&["audit"])).contains("rack 7"));
 }
 

@@ -110,10 +110,11 @@ pub(super) fn set_aside(
 }
 
 /// The highest run id that may have been assigned without this state knowing it. It is twice the
-/// last known id, plus a thousand for each former incarnation, because a snapshot may be restored
-/// more than once. It is a round number, so that users can see where the new ids begin.
+/// last known id, plus a million for each former incarnation, because a snapshot may be restored
+/// more than once. A single array of `sbatch` takes an id for each element, and ids name files such
+/// as `slurm-N.out`. It is a round number, so that users can see where the new ids begin.
 pub(super) fn last_run_possible(last_run: u64, incarnation: u16) -> u64 {
-    const ROUND: u64 = 1_000;
+    const ROUND: u64 = 1_000_000;
     let former = u64::from(incarnation.saturating_sub(1));
     (last_run.saturating_mul(2) / ROUND + former) * ROUND
 }

@@ -114,7 +114,7 @@ fn check_recovered(state: &State, incarnation: u16) {
     assert!(state.is_recovering() && state.tokens().get("a").is_some());
     let run = state.run(RunId(1)).unwrap();
     assert_eq!((run.tasks[0].queued.len(), run.tasks[0].live.len()), (2, 1));
-    let given = 1_000 * u64::from(incarnation - 1);
+    let given = 1_000_000 * u64::from(incarnation - 1);
     assert_eq!(state.last_run(), RunId(given), "above all run ids that may have been assigned");
     assert!(state.nodes().values().all(|node| node.is_lost));
     assert_eq!(state.check_invariants(), Vec::<String>::new());
@@ -125,7 +125,7 @@ async fn a_snapshot_is_restored_into_an_empty_directory() {
     let fixture = Fixture::new().await;
     let dir = tempfile::tempdir().unwrap();
     let restored = restore(fixture.restore(dir.path())).await.unwrap();
-    assert_eq!((restored.incarnation, restored.last_run, restored.aside), (2, 1_000, None));
+    assert_eq!((restored.incarnation, restored.last_run, restored.aside), (2, 1_000_000, None));
     let state = state(dir.path()).await;
     check_recovered(&state, 2);
     assert!(state.applied() > 2_000_000_000, "no index is assigned twice");
@@ -279,7 +279,7 @@ async fn a_single_voter_keeps_its_output_when_it_recovers() {
     }
     assert!(dir.join("output/1").exists());
     let state = state(dir).await;
-    assert_eq!(state.last_run(), RunId(4_000));
+    assert_eq!(state.last_run(), RunId(4_000_000));
     // A later restore uses a higher incarnation than both.
     let again = Restore { replace: true, ..fixture.restore(dir) };
     assert_eq!(restore(again).await.unwrap().incarnation, 4);
@@ -326,10 +326,11 @@ async fn a_directory_without_a_journal_is_not_recovered() {
 
 #[test]
 fn new_run_ids_leave_a_safe_distance() {
-    let given = [(0, 1_000), (1, 1_000), (812, 2_000), (100_000, 201_000)];
+    let given =
+        [(0, 1_000_000), (812, 1_000_000), (812_000, 2_000_000), (100_000_000, 201_000_000)];
     assert_eq!(given.map(|(last, _)| last_run_possible(last, 2)), given.map(|(_, given)| given));
     assert!(given.iter().all(|(last, _)| last_run_possible(*last, 3) >= 2 * last));
-    assert_eq!(last_run_possible(812, 4), 4_000, "after another restore");
+    assert_eq!(last_run_possible(812, 4), 3_000_000, "after another restore");
 }
 
 /// An end that was written in a former incarnation belongs to another attempt than the one that has
