@@ -50,6 +50,8 @@ pub const PERIOD_START: &str = "WINDLASS_PERIOD_START";
 pub const PERIOD_END: &str = "WINDLASS_PERIOD_END";
 /// What its children inherit, for `run --file`.
 pub const INHERITANCE: &str = "WINDLASS_INHERITANCE";
+/// The incarnation, if its run is from an earlier one and has named files. The command does not see it.
+pub const RESTORED_IN: &str = "WINDLASS_RESTORED_IN";
 /// The file for its result.
 pub const RESULT: &str = "WINDLASS_RESULT";
 /// The file for its list of items.

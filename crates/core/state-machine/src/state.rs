@@ -44,6 +44,8 @@ pub struct State {
     pub(crate) time_ms: u64,
     pub(crate) cluster_time: ClusterTime,
     pub(crate) last_run: RunId,
+    /// The last run that the latest restore or recovery knew of.
+    pub(crate) last_restored_run: RunId,
     pub(crate) runs: Runs,
     /// Named runs, by name.
     pub(crate) names: OrdSet<(Arc<str>, RunId)>,
@@ -154,6 +156,11 @@ impl State {
     /// placed, and its schedules do not tick.
     pub fn is_rehearsal(&self) -> bool {
         self.is_rehearsal
+    }
+
+    /// Whether a run is from an earlier incarnation, in which it may have got further than this state knows.
+    pub fn is_restored(&self, run: RunId) -> bool {
+        run <= self.last_restored_run
     }
 
     /// How long attempts may outlast an outage.

@@ -51,6 +51,9 @@ pub(crate) fn begin(
     state.is_recovering = true;
     state.is_rehearsal = recover.is_rehearsal;
     state.outlast.recovery_wait_ms = state.wait_after_recovery_ms();
+    if context.level >= level::SAFE_DEFAULTS {
+        state.last_restored_run = state.last_run;
+    }
     state.last_run = state.last_run.max(RunId(recover.last_run));
     dismiss_members(state, context);
     scheduling::mark_restored(state, context);

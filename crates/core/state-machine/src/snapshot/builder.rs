@@ -147,6 +147,7 @@ impl StateBuilder {
         state.outlast = header.outlast.map(Outlast::from_message).unwrap_or_default();
         state.level = header.level;
         state.last_run = RunId(header.last_run);
+        state.last_restored_run = RunId(header.last_restored_run);
         state.epoch_floor = header.epoch_floor;
         state.webhooks.last_id = header.last_webhook;
         if !header.cluster_id.is_empty() {

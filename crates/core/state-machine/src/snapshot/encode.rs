@@ -97,6 +97,7 @@ fn header(state: &State) -> Kind {
         incarnation: state.cluster.map_or(0, |cluster| cluster.incarnation.into()),
         is_recovering: state.is_recovering,
         is_rehearsal: state.is_rehearsal,
+        last_restored_run: state.last_restored_run.0,
         epoch_floor: state.epoch_floor,
         last_webhook: state.webhooks.last_id,
         time: state.cluster_time.to_message(),

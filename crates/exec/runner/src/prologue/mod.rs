@@ -10,6 +10,7 @@ mod file_writer;
 mod named_file;
 pub(crate) mod notice;
 mod output_mark;
+mod restored;
 mod slurm;
 mod terminal;
 mod terminal_client;
@@ -93,7 +94,12 @@ fn prepare(words: Vec<OsString>, mut starting: Starting) -> io::Result<Command> 
         }
         let name = values.expand(pattern).map_err(io::Error::other)?;
         let is_shared = order.has_siblings && !must_truncate && is_shared(pattern);
-        let opened = NamedFile::open(name.clone(), append, is_shared);
+        let may_be_cut = !is_shared && (!append || !order.checkpoint_dir.is_empty());
+        let kept = match std::env::var(task_variables::RESTORED_IN) {
+            Ok(incarnation) if may_be_cut => restored::keep_copy(&name, &incarnation),
+            _ => Ok(()),
+        };
+        let opened = kept.and_then(|()| NamedFile::open(name.clone(), append, is_shared));
         opened.map(Some).map_err(|error| {
             // Another node may do better. It would not with a relative path, whose working directory exists.
             let lacks_directory = |errno: i32| errno == libc::ENOENT && pattern.starts_with('/');
@@ -138,6 +144,7 @@ fn prepare(words: Vec<OsString>, mut starting: Starting) -> io::Result<Command> 
         Command::new(program)
     };
     let stdin = order.stdin.map(|bytes| StdinFile::new(&bytes)?.open()).transpose()?;
+    command.env_remove(task_variables::RESTORED_IN);
     command.args(arguments).stdin(stdin.map_or_else(Stdio::null, Stdio::from));
     if !order.terminal.is_empty() {
         terminal::attach(&order.terminal, &mut command, order.has_shim)?;

@@ -137,6 +137,14 @@ fn assignment(
         limits.memory_bytes = limits.memory_bytes.max(live.raised_memory_bytes);
     }
 
+    if spec.process.output.has_any()
+        && state.is_restored(placed.run)
+        && let Some(cluster) = state.cluster()
+    {
+        let name = task_variables::RESTORED_IN.to_owned();
+        for_node.env.push(job::Variable { name, value: cluster.incarnation.to_string() });
+    }
+
     let attempt = Attempt { element: Element { run: placed.run, task, index }, number };
     let token = spec.has_token().then(|| TaskToken {
         attempt: Some(attempt.into()),

@@ -180,3 +180,21 @@ fn a_named_child_that_history_has_lost_runs_again() {
     std::fs::remove_dir_all(home.path().join("data/history")).unwrap();
     check_second_attempt(&home.up_with(&LEASE), "ran\nran\n");
 }
+
+#[test]
+fn a_run_that_is_repeated_after_a_restore_keeps_a_copy_of_its_output_file() {
+    let node = Home::new().up_with(&LEASE);
+    let script = "echo again$WINDLASS_RESTORED_IN";
+    done(node.windlass(&["run", "-d", "--hold", "--output", "old", "--", "sh", "-c", script]));
+    let (node, _) = restored(node, &[]);
+    // The first stands for what run 1 has written after the snapshot.
+    for name in ["old", "new"] {
+        write(&node, name, "finished\n");
+    }
+
+    done(node.windlass(&["release", "1"]));
+    done(node.windlass(&["wait", "1"]));
+    assert_eq!([read(&node, "old"), read(&node, "old.before-2")], ["again\n", "finished\n"]);
+    done(node.windlass(&["run", "--output", "new", "--", "true"]));
+    assert!(!node.home().path().join("new.before-2").exists());
+}
