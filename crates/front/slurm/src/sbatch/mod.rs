@@ -1,6 +1,7 @@
 //! `sbatch`: submits a script as a run.
 
 mod login;
+mod own_lines;
 mod pbs;
 mod script;
 
@@ -15,7 +16,7 @@ use model::job::slurm::{INDICES_MAX, SCRIPT_BYTES_MAX};
 use model::{Indices, OnLost};
 
 use crate::command::{
-    CLUSTER, GetContext, parse, parse_with_matches, print, require_this_cluster, warn, warn_always,
+    CLUSTER, GetContext, parse, parse_with_matches, print, require_this_cluster, warn,
 };
 use crate::job::{self, JobFlags, Work};
 
@@ -86,9 +87,7 @@ pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u
         Some(_) => Default::default(),
         None => read(given.script.first().map(Path::new))?,
     };
-    if let Some(warning) = script::ignored_directive(&script) {
-        warn_always("sbatch", &warning);
-    }
+    script::refuse_ignored_directive(&script)?;
     let given_flags = &words[..words.len() - given.script.len()];
     if mixes_kinds_of_memory(given_flags) || mixes_kinds_of_memory(&directives) {
         let warning =

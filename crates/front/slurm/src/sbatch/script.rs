@@ -1,8 +1,12 @@
 //! Batch scripts: their first line, and their `#SBATCH` lines.
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 
+use client::failure::Failure;
 use model::Hinted;
+
+use super::own_lines::own_lines;
 
 const DIRECTIVE: &str = "#SBATCH";
 /// Slurm still reads this older form. Without a flag after it, it is a comment here.
@@ -48,22 +52,36 @@ pub(super) fn directives(script: &[u8]) -> Result<Vec<OsString>, String> {
     Ok(words)
 }
 
-/// A warning about the first `#SBATCH` line that does not count.
-pub(super) fn ignored_directive(script: &[u8]) -> Option<String> {
+/// Refuses an `#SBATCH` line that Slurm would ignore, since the job would run without what it asks for.
+pub(super) fn refuse_ignored_directive(script: &[u8]) -> Result<(), Failure> {
+    let script = String::from_utf8_lossy(script);
+    let mut counted: BTreeSet<&str> = BTreeSet::new();
     let mut is_late = false;
-    for (line, number) in String::from_utf8_lossy(script).lines().zip(1..) {
+    for (number, line) in own_lines(&script) {
         is_late |= is_command(line);
-        if !line.trim_start().starts_with(DIRECTIVE) {
+        if !is_late && line.starts_with(DIRECTIVE) {
+            counted.insert(line.trim());
+        }
+        if !is_directive(line) || counted.contains(line.trim()) {
             continue;
         }
-        if is_late {
-            return Some(format!("line {number} is ignored; move it above the first command"));
-        }
-        if !line.starts_with(DIRECTIVE) {
-            return Some(format!("line {number} is ignored; remove the space before `#SBATCH`"));
-        }
+
+        let (why, remedy) = if is_late {
+            ("follows a command", "move it above the first command")
+        } else {
+            ("is indented", "remove the space before it")
+        };
+        let message = format!("line {number}: `#SBATCH` {why}, where it has no effect");
+        let hint = format!("{remedy}, or write `##SBATCH` to leave it out");
+        return Err(Failure::new(message).hint(hint));
     }
-    None
+    Ok(())
+}
+
+/// Whether a line is meant as a directive, wherever it stands. Without a flag, it is a comment.
+fn is_directive(line: &str) -> bool {
+    let rest = line.trim_start().strip_prefix(DIRECTIVE);
+    rest.is_some_and(|rest| rest.trim_start().starts_with('-'))
 }
 
 fn is_command(line: &str) -> bool {
@@ -111,11 +129,21 @@ mod tests {
     }
 
     #[test]
-    fn an_indented_or_late_directive_is_named() {
-        let warning = |lines: &str| ignored_directive(format!("#!/bin/sh\n{lines}").as_bytes());
-        assert_eq!(warning("#SBATCH -n2\n##SBATCH -n3\ntrue\n# SBATCH\n"), None);
-        assert!(warning(" #SBATCH -n2\n").unwrap().starts_with("line 2 is ignored; remove"));
-        assert!(warning("true\n#SBATCH -n2\n").unwrap().starts_with("line 3 is ignored; move"));
+    fn an_indented_or_late_directive_is_refused() {
+        let refusal = |lines: &str| {
+            let checked = refuse_ignored_directive(format!("#!/bin/sh\n{lines}").as_bytes());
+            checked.err().map(|failure| failure.message)
+        };
+        assert!(refusal(" #SBATCH -n2\n").unwrap().starts_with("line 2: `#SBATCH` is indented"));
+        assert!(refusal("true\n#SBATCH -n2\n").unwrap().starts_with("line 3: `#SBATCH` follows"));
+        for harmless in [
+            "#SBATCH -n2\n##SBATCH -n3\ntrue\n# SBATCH -n4\n#SBATCH lines end above\n",
+            "#SBATCH -n2\ntrue\n#SBATCH -n2\n",
+            "sbatch <<END\n#!/bin/sh\n#SBATCH -n2\nEND\n",
+            "echo '\n#SBATCH -n2' >> next.sh\n",
+        ] {
+            assert_eq!(refusal(harmless), None, "{harmless}");
+        }
     }
 
     #[test]

@@ -9,16 +9,15 @@ use crate::node::until;
 fn flags_beat_variables_which_beat_the_script_and_the_script_is_copied() {
     let site = Site::new();
     let script = "#!/bin/bash -e\n#SBATCH -J \"two words\" -c 2 # why\n#SBATCH -o %x-%4j-%a.out\n\
-        echo $1 $SLURM_JOB_NAME $SLURM_CPUS_PER_TASK $(tail -n 1 $0); echo oh >&2; false; echo too far\n#SBATCH -c 3";
+        echo $1 $SLURM_JOB_NAME $SLURM_CPUS_PER_TASK $(tail -n 1 $0); echo oh >&2; false; echo too far\n##SBATCH -c 3";
     write(&site, "d.sh", script);
     let shown = site.sh("sbatch -H d.sh --arg; export SBATCH_JOB_NAME=env; sbatch --parsable d.sh; sbatch --pars -J cli < d.sh; rm d.sh");
-    assert_eq!(testkit::text(&shown.0.stderr).matches("line 5 is ignored").count(), 3, "{shown}");
     assert_eq!(done(shown), "Submitted batch job 1\n2\n3\n");
     site.out("scontrol release 1");
     assert_eq!(line(&site, "wait 1 2 3").0.status.code(), Some(1));
     assert_eq!(
         read(&site, "two words-0001-4294967294.out"),
-        "--arg two words 2 #SBATCH -c 3\noh\n"
+        "--arg two words 2 ##SBATCH -c 3\noh\n"
     );
     assert!(read(&site, "env-0002-4294967294.out").starts_with("env 2"));
     assert!(done(line(&site, "logs 3")).starts_with("cli 2"));
@@ -51,6 +50,7 @@ fn what_is_not_supported_is_refused_by_name_and_nothing_is_submitted() {
         ("-N 2 --no-kill --wrap true", 1, "--no-kill"),
         ("<<< $'#!/bin/sh\\n#PBS -l walltime=1h'", 1, "a `#PBS` line cannot be used"),
         ("<<< $'#!/bin/sh\\n#BSUB -n 4'", 1, "`#BSUB` lines are not supported"),
+        ("<<< $'#!/bin/sh\\nset -e\\n#SBATCH -c 2'", 1, "line 3: `#SBATCH` follows a command"),
         ("-o %q --wrap true", 1, "--output"),
         ("-a 1-10000000 --wrap true", 255, "--array"),
     ] {

@@ -1,14 +1,12 @@
 cat > given.sh <<'END'
 #!/bin/sh
 #SBATCH -J in-script --output="%x out.txt" # a comment
- #SBATCH -J indented
+##SBATCH -J comment
 #SBATCH -e err.txt
 echo "$# $2 $SLURM_JOB_NAME $(umask) $(ulimit -n) $KEPT"; echo oh >&2
-#SBATCH -J late
 [ "$1" = again ] || "$0" again
 test -f "$(readlink -f "$0")" && exit 3
 END
-# Only Windlass warns of the lines that are ignored.
 (umask 027; ulimit -Sn 500; KEPT=yes sbatch -W -Q given.sh a 'b c' 2> /dev/null); echo "exit $?"
 SBATCH_JOB_NAME=variable sbatch -W -Q given.sh again 2> /dev/null
 SBATCH_JOB_NAME=variable sbatch -W -Q -J flag --open-mode=append given.sh again 2> /dev/null
