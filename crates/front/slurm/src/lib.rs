@@ -33,6 +33,7 @@ use std::process::ExitCode;
 use client::failure::Failure;
 pub use command::Context;
 use model::job::slurm::JOIN_COMMAND;
+pub use sbatch::has_directives;
 
 /// The names of the commands.
 pub const COMMANDS: [&str; 11] = [

@@ -14,6 +14,7 @@ use client::failure::Failure;
 use model::job::output::OutputFiles;
 use model::job::slurm::{INDICES_MAX, SCRIPT_BYTES_MAX};
 use model::{Indices, OnLost};
+pub use script::has_directives;
 
 use crate::command::{
     CLUSTER, GetContext, parse, parse_with_matches, print, require_this_cluster, warn,

@@ -78,6 +78,12 @@ pub(super) fn refuse_ignored_directive(script: &[u8]) -> Result<(), Failure> {
     Ok(())
 }
 
+/// Whether a script has `#SBATCH` lines of its own, as opposed to those of a script that it writes.
+pub fn has_directives(script: &[u8]) -> bool {
+    let script = String::from_utf8_lossy(script);
+    own_lines(&script).into_iter().any(|(_, line)| is_directive(line))
+}
+
 /// Whether a line is meant as a directive, wherever it stands. Without a flag, it is a comment.
 fn is_directive(line: &str) -> bool {
     let rest = line.trim_start().strip_prefix(DIRECTIVE);

@@ -117,7 +117,9 @@ fn the_index_of_slurm_is_refused_in_a_script_file_too() {
     ]);
     refused(line(&node, "run --array 1-2 --upload slurm.sh -- sh slurm.sh"), "$WINDLASS_INDEX");
     done(line(&node, "run --array 1-2 -- sh both.sh"));
-    done(line(&node, "run -- sh slurm.sh"));
+    refused(line(&node, "run --array 1-2 -- env sh slurm.sh"), "$WINDLASS_INDEX");
+    refused(line(&node, "run -- sh slurm.sh"), "`-- env sh slurm.sh`");
+    done(line(&node, "run -- env sh slurm.sh"));
 }
 
 #[test]

@@ -285,14 +285,12 @@ async fn command(args: &Args, target: &Target, verbose: bool) -> Result<u8, Fail
     if args.job.cwd.is_none() {
         named_files::check_script(&job.tasks[0], here)?;
     }
+    program::refuse_batch_script(&job.tasks[0])?;
     let mut originals =
         transfer::upload_per_element(&mut client, &mut job.tasks[0], &listed, here, false).await?;
     originals.extend(transfer::upload(&mut client, &mut job, here, false).await?);
     if let Some(hint) = program::use_own_path(&mut job.tasks[0], &client.addr) {
         out::note(hint);
-    }
-    if let Some(warning) = program::ignored_directives(&job.tasks[0].command) {
-        out::note(warning);
     }
     job.tasks.iter().filter_map(crate::left_behind::in_command).for_each(out::note);
     umask::pass_on(&mut client, &mut job).await;

@@ -9,6 +9,7 @@ use std::path::Path;
 use model::TaskSpec;
 use model::job::{ExpectedFile, is_shell};
 
+use super::program::after_env;
 use crate::failure::Failure;
 use crate::transfer;
 
@@ -174,7 +175,7 @@ fn latest_first(paths: BTreeSet<String>, directory: &Path) -> Vec<String> {
 
 /// Refuses a task whose shell script, which is a file in `directory`, cannot work.
 pub(super) fn check_script(task: &TaskSpec, directory: &Path) -> Result<(), Failure> {
-    let (path, is_for_shell) = match &task.command[..] {
+    let (path, is_for_shell) = match after_env(&task.command) {
         [program, path, ..] if is_shell(program) => (path, true),
         [path, ..] if path.contains('/') => (path, false),
         _ => return Ok(()),

@@ -11,8 +11,11 @@ use std::path::{Path, PathBuf};
 
 use client::addr::Address;
 use model::TaskSpec;
+use model::job::is_shell;
 use model::words::shell_line;
 use task_variables::PATH;
+
+use crate::failure::Failure;
 
 /// How much of a script's first line is read.
 const FIRST_LINE_BYTES: usize = 256;
@@ -67,25 +70,52 @@ pub(super) fn use_own_path(task: &mut TaskSpec, node: &str) -> Option<String> {
     }
 }
 
-/// A warning if the command is a script for `sbatch`, by itself or as the argument of a shell.
-pub(super) fn ignored_directives(command: &[String]) -> Option<String> {
-    let script = match command {
-        [shell, script, ..] if SHELLS.contains(&shell.as_str()) => script,
-        [script, ..] if script.contains('/') => script,
-        _ => return None,
-    };
-    // Reading a pipe would block, or take its data.
-    if !Path::new(script).is_file() {
-        return None;
+/// Refuses a task that runs a script for `sbatch`, which would get none of what its `#SBATCH` lines ask for.
+pub(super) fn refuse_batch_script(task: &TaskSpec) -> Result<(), Failure> {
+    let Some(script) = script_file(&task.command) else { return Ok(()) };
+    let header = read_header(&Path::new(&task.cwd).join(script)).unwrap_or_default();
+    if !slurm::has_directives(&header) {
+        return Ok(());
     }
 
+    let line = shell_line(task.command.iter().map(String::as_str));
+    let message = format!("`{script}` has `#SBATCH` lines, which `run` does not read");
+    Err(Failure::usage(message).hint(format!(
+        "submit it with `sbatch`, which `windlass slurm link DIR` provides; to run it without them, write `-- env {line}`"
+    )))
+}
+
+/// The file that a command runs, by itself or as the argument of a shell.
+fn script_file(command: &[String]) -> Option<&String> {
+    match command {
+        [shell, rest @ ..] if is_shell(shell) => {
+            let is_text = |word: &str| word.starts_with('-') && word.ends_with('c');
+            let is_option = |word: &str| word.starts_with('-') || word == "pipefail";
+            rest.iter()
+                .take_while(|word| !is_text(word.as_str()))
+                .find(|word| !is_option(word.as_str()))
+        }
+        [script, ..] if script.contains('/') => Some(script),
+        _ => None,
+    }
+}
+
+fn read_header(script: &Path) -> Option<Vec<u8>> {
+    // Reading a pipe would block, or take its data.
+    if !script.is_file() {
+        return None;
+    }
     let mut header = Vec::new();
     File::open(script).ok()?.take(HEADER_BYTES).read_to_end(&mut header).ok()?;
-    let has_directive =
-        header.split(|byte| *byte == b'\n').any(|line| line.starts_with(b"#SBATCH"));
-    has_directive.then(|| {
-        format!("the `#SBATCH` lines of `{script}` are ignored; submit it with `sbatch`, which `windlass slurm link` provides")
-    })
+    Some(header)
+}
+
+/// The command after a leading `env`, which turns off no check but that for `#SBATCH` lines.
+pub(super) fn after_env(command: &[String]) -> &[String] {
+    match command {
+        [first, rest @ ..] if first == "env" => rest,
+        _ => command,
+    }
 }
 
 fn difference(command: &[String], here: &OsStr, there: &OsStr) -> Option<Difference> {
@@ -118,7 +148,7 @@ fn difference(command: &[String], here: &OsStr, there: &OsStr) -> Option<Differe
 /// The program names that are looked up in PATH, as far as they can be determined: the command itself, the commands in
 /// a shell script, and the interpreter of a script file.
 fn programs(command: &[String]) -> Vec<String> {
-    let Some((first, rest)) = command.split_first() else { return Vec::new() };
+    let Some((first, rest)) = after_env(command).split_first() else { return Vec::new() };
     if first.contains('/') {
         return interpreter(Path::new(first)).into_iter().collect();
     }
@@ -178,15 +208,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_script_for_sbatch_gets_a_warning() {
+    fn a_script_for_sbatch_is_refused() {
         let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join("job.sh").display().to_string();
-        let path = path.as_str();
-        let warns = |command: &[&str]| ignored_directives(&words(command)).is_some();
-        fs::write(path, "#!/bin/sh\n#SBATCH -a 1-3\n").unwrap();
-        assert!(warns(&[path]) && warns(&["bash", path]) && !warns(&["cat", path]));
-        fs::write(path, "#!/bin/sh\n##SBATCH -a 1-3\n").unwrap();
-        assert!(!warns(&[path]));
+        let is_refused = |line: &str| {
+            let mut task = TaskSpec::new(line.split(' ').map(str::to_owned).collect());
+            task.cwd = dir.path().display().to_string();
+            refuse_batch_script(&task).is_err()
+        };
+        fs::write(dir.path().join("job.sh"), "#!/bin/sh\n#SBATCH -a 1-3\n").unwrap();
+        fs::write(dir.path().join("submit.sh"), "sbatch <<END\n#SBATCH -a 1-3\nEND\n").unwrap();
+        for line in ["./job.sh", "bash job.sh", "/bin/bash -l job.sh a"] {
+            assert!(is_refused(line), "{line}");
+        }
+        for line in ["cat job.sh", "env ./job.sh", "sh -c ./job.sh", "sh submit.sh job.sh"] {
+            assert!(!is_refused(line), "{line}");
+        }
     }
 
     fn words(words: &[&str]) -> Vec<String> {
@@ -201,6 +237,7 @@ mod tests {
         check(&["python3", "x.py"], &["python3"]);
         let script = "cd /data && X=1 exec python3 x.py | sort; if test a; then $B; fi";
         check(&["bash", "-ec", script], &["bash", "cd", "python3", "sort", "test", "fi"]);
+        check(&["env", "python3", "x.py"], &["python3"]);
         check(&["sh", "script"], &["sh"]);
         check(&["/is/not/there"], &[]);
         check(&[], &[]);
