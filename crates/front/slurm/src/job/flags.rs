@@ -156,7 +156,7 @@ pub(crate) struct JobFlags {
     /// Start no earlier than TIME: `16:00`, `now+1hour`, `2026-12-24T18:00`
     #[arg(short, long, value_name = "TIME")]
     pub(crate) begin: Option<String>,
-    /// When to send mail, if the cluster has a server: `END`, `FAIL`, `ALL`
+    /// When to send mail, which needs a mail server: `END`, `FAIL`, `ALL`, `NONE`
     #[arg(long, value_name = "TYPES")]
     pub(crate) mail_type: Option<String>,
     /// Whom to send it to

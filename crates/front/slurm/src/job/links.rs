@@ -121,14 +121,14 @@ fn rules(kind: &str, id: &Selector) -> Result<Vec<After>, String> {
     }
 }
 
-/// The alerts for `--mail-type`; none if the cluster has no server for mail. The node refuses an address that can get none.
+/// The alerts for `--mail-type`. Mail about a failure is sent or refused. The node refuses an address that can get none.
 pub(super) async fn alerts(
     client: &mut Client,
     context: &Context,
     flags: &JobFlags,
     command: &str,
 ) -> Result<Vec<Alert>, Failure> {
-    let (kinds, warnings) = mail_kinds(flags.mail_type.as_deref()).map_err(Failure::new)?;
+    let (kinds, warnings) = mail_kinds(flags.mail_type.as_deref())?;
     for warning in &warnings {
         warn_always(command, warning);
     }
@@ -141,9 +141,9 @@ pub(super) async fn alerts(
     };
     let Some(server) = call(client, "look for a mail server", get).await?.into_inner().mail_server
     else {
-        let warning = "--mail-type: no mail will be sent, since the cluster has no mail server; an operator sets one with `windlass alert mail-server`";
-        warn_always(command, warning);
-        return Ok(Vec::new());
+        return Err(Failure::new("--mail-type: the cluster has no mail server").hint(
+            "pass `--mail-type=NONE` to go without mail; an operator sets a server with `windlass alert mail-server`",
+        ));
     };
 
     let domain = server.domains.iter().find(|domain| *domain != "*");
@@ -160,26 +160,29 @@ pub(super) async fn alerts(
     Ok(alerts)
 }
 
-/// The alerts that `--mail-type` stands for, and a warning for each mail that is never sent.
-fn mail_kinds(list: Option<&str>) -> Result<(BTreeSet<AlertKind>, Vec<String>), String> {
+/// The alerts that `--mail-type` stands for, and a warning for each report of progress, which is never sent.
+fn mail_kinds(list: Option<&str>) -> Result<(BTreeSet<AlertKind>, Vec<String>), Failure> {
     let mut kinds = BTreeSet::new();
     let mut warnings = Vec::new();
     for kind in list.into_iter().flat_map(|list| list.split(',')) {
         match kind.to_ascii_uppercase().as_str() {
             "NONE" => {}
             "END" | "ALL" => kinds.extend([AlertKind::Failed, AlertKind::Succeeded]),
-            "FAIL" | "TIME_LIMIT" => kinds.extend([AlertKind::Failed]),
+            // A job whose dependency has failed raises the same alert as one that fails itself.
+            "FAIL" | "TIME_LIMIT" | "INVALID_DEPEND" => kinds.extend([AlertKind::Failed]),
             "TIME_LIMIT_90" | "TIME_LIMIT_80" | "TIME_LIMIT_50" => {
-                kinds.insert(AlertKind::Failed);
-                warnings.push(format!(
-                    "--mail-type: `{kind}` sends no mail before the time limit, only when the job times out or fails"
+                let message = format!("--mail-type: `{kind}` is not supported");
+                return Err(Failure::new(message).hint(
+                    "`TIME_LIMIT` sends mail at the limit, and `--signal` tells the job before it",
                 ));
             }
-            "BEGIN" | "REQUEUE" | "INVALID_DEPEND" | "STAGE_OUT" | "ARRAY_TASKS" => {
+            "BEGIN" | "REQUEUE" | "STAGE_OUT" | "ARRAY_TASKS" => {
                 warnings.push(format!("--mail-type: no mail is sent for `{kind}`"));
             }
             _ => {
-                return Err(format!("--mail-type: `{kind}` is not one of END, FAIL, ALL and NONE"));
+                let message =
+                    format!("--mail-type: `{kind}` is not one of END, FAIL, ALL and NONE");
+                return Err(Failure::new(message));
             }
         }
     }
@@ -191,12 +194,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn mail_that_is_never_sent_gets_a_warning() {
-        let (kinds, warnings) = mail_kinds(Some("time_limit_80,BEGIN,REQUEUE")).unwrap();
+    fn only_mail_about_progress_is_left_out() {
+        let (kinds, warnings) = mail_kinds(Some("invalid_depend,BEGIN,REQUEUE")).unwrap();
         assert_eq!(kinds, BTreeSet::from([AlertKind::Failed]));
-        assert_eq!(warnings.len(), 3);
+        assert_eq!(warnings.len(), 2);
         assert_eq!(mail_kinds(Some("ALL,NONE,TIME_LIMIT")).unwrap().1, Vec::<String>::new());
         assert!(mail_kinds(Some("SOON")).is_err());
+        assert!(mail_kinds(Some("END,TIME_LIMIT_80")).is_err());
     }
 
     fn parsed(list: &str) -> Result<Vec<String>, String> {

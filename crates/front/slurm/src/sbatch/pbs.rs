@@ -3,7 +3,7 @@
 use super::script::split;
 
 /// The options that have a value, and the beginnings of the flags that they stand for.
-const OPTIONS: [(&str, &str); 9] = [
+const OPTIONS: [(&str, &str); 10] = [
     ("-N", "--job-name="),
     ("-o", "--output="),
     ("-e", "--error="),
@@ -13,6 +13,7 @@ const OPTIONS: [(&str, &str); 9] = [
     ("-a", "--begin="),
     ("-A", "--account="),
     ("-p", "--nice="),
+    ("-M", "--mail-user="),
 ];
 
 /// The flags of `sbatch` that they stand for.
@@ -29,6 +30,7 @@ pub(super) fn flags(script: &[u8]) -> Vec<String> {
         match option {
             "-h" => flags.push("--hold".to_owned()),
             "-l" => flags.extend(value().split(',').flat_map(resource)),
+            "-m" => flags.push(mail_type(&value())),
             "-v" => variables.push(value()),
             "-W" => flags.extend(attribute(&value())),
             _ => {
@@ -51,6 +53,17 @@ pub(super) fn has_bsub_lines(script: &[u8]) -> bool {
 /// The lines before the first command.
 fn head(script: &str) -> impl Iterator<Item = &str> {
     script.lines().take_while(|line| line.trim().is_empty() || line.trim_start().starts_with('#'))
+}
+
+/// The flag for letters such as `abe`.
+fn mail_type(letters: &str) -> String {
+    let known = [('a', "FAIL"), ('b', "BEGIN"), ('e', "END")];
+    let asked = known.into_iter().filter(|(letter, _)| letters.contains(*letter));
+    let kinds: Vec<_> = asked.map(|(_, kind)| kind).collect();
+    if kinds.is_empty() || letters.contains('n') {
+        return "--mail-type=NONE".to_owned();
+    }
+    format!("--mail-type={}", kinds.join(","))
 }
 
 /// Such as `depend=afterok:7`.
@@ -99,6 +112,14 @@ mod tests {
         assert_eq!(
             flags(script.as_bytes()).join(" "),
             "--job-name=nm --time=1:02:03 --mem=1gb --nodes=2 --ntasks-per-node=4 --nodes=1 --mincpus=3"
+        );
+    }
+
+    #[test]
+    fn mail_is_read() {
+        assert_eq!(
+            flags(b"#!/bin/sh\n#PBS -m ae -M ann@example.org\n#PBS -mn").join(" "),
+            "--mail-type=FAIL,END --mail-user=ann@example.org --mail-type=NONE"
         );
     }
 

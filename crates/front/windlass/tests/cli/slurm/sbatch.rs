@@ -149,8 +149,8 @@ fn partitions_are_labels_of_nodes_and_any_is_accepted_while_there_are_none() {
 fn mail_is_sent_only_where_there_is_a_server() {
     let site = Site::new();
     let submit = "sbatch -W -Q --mail-type=BEGIN,END --mail-user=ann@example.org --wrap true";
-    let shown = site.out(&format!("{submit} 2>&1"));
-    assert!(shown.contains("the cluster has no mail server"), "{shown}");
+    refused(site.sh(submit), "the cluster has no mail server");
+    site.out(&format!("{submit} --mail-type=NONE"));
     let smtp = Smtp::start(&site);
     set_secret(&site, "smtp", "s3cret");
     let flags =
@@ -160,6 +160,11 @@ fn mail_is_sent_only_where_there_is_a_server() {
     assert_eq!(shown, "sbatch: warning: --mail-type: no mail is sent for `BEGIN`\n");
     assert!(smtp.mails(1)[0]["headers"]["Subject"].as_str().unwrap().contains("run 2 succeeded"));
     refused(site.sh(&submit.replace(".org", ".net")), "none of the domains");
+
+    site.out("sbatch -H -Q --wrap false");
+    site.out("sbatch -Q -d afterok:3 --mail-type=INVALID_DEPEND --mail-user=ann --wrap true");
+    site.out("scontrol release 3");
+    assert!(smtp.mails(2)[1]["headers"]["Subject"].as_str().unwrap().contains("run 4"));
 }
 
 #[test]
