@@ -14,6 +14,8 @@ use crate::{Error, Key, SHARED_UIDS, User, files};
 
 /// The limit for all commands of one lookup.
 const TIMEOUT: Duration = Duration::from_secs(30);
+/// The limit for a lookup that a person waits for, and that can be done without.
+const SHORT_TIMEOUT: Duration = Duration::from_secs(2);
 /// How often one lookup asks a directory whose answers keep changing.
 const ANSWERS_MAX: usize = 5;
 /// A group is printed with all its members.
@@ -75,6 +77,12 @@ pub fn lacks_group(name: &str) -> bool {
     !is_in_files
         && getent.run(&["--", "group", name]).is_ok_and(|found| !is_it(&found))
         && getent.probe().is_ok()
+}
+
+/// What the name service has for this key, unless it is slow. An empty answer is no proof that there is no entry.
+pub(crate) fn entry_at_once(database: &str, key: &str) -> Option<String> {
+    let getent = Getent { deadline: Instant::now() + SHORT_TIMEOUT };
+    getent.run(&["--", database, key]).ok()
 }
 
 struct Getent {

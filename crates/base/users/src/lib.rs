@@ -3,10 +3,12 @@
 //! A static binary cannot load the modules of the name service, so the directory is asked through `getent`. This crate
 //! must never wait without a limit, or take a directory that does not answer for one that does not know a user.
 
+mod changed_group;
 mod directory;
 mod files;
 mod getent;
 
+pub use changed_group::ChangedGroup;
 pub use directory::{Directory, Lookup};
 pub use getent::{has_directory_of_groups, lacks_group};
 

@@ -77,6 +77,7 @@ pub(crate) async fn new(
     if let Some(name) = unknown.first() {
         warn(work.origin, &format!("--exclude: there is no node `{name}`"));
     }
+    client::refuse_changed_group()?;
     warn_of_other_group(work.origin);
 
     let name = flags.job_name.clone().unwrap_or_else(|| work.name.clone());
@@ -118,7 +119,7 @@ pub(crate) async fn new(
     Ok(job)
 }
 
-/// A job has the primary group of its user, also after `sg` or `newgrp`.
+/// A job has the primary group of its user, also after `sg` or `newgrp`. A private one is not refused.
 fn warn_of_other_group(command: &str) {
     // Nobody else gets the warning, and a directory of users may be slow.
     if !io::stderr().is_terminal() {

@@ -198,6 +198,7 @@ async fn dispatch(args: &Args, target: &Target, verbose: bool) -> Result<u8, Fai
                 args.job.add_to(job)
             })?;
         file::keep_only(&mut job, &args.only)?;
+        client::refuse_changed_group()?;
         let mut client = Client::connect(target).await?;
         umask::pass_on(&mut client, &mut job).await;
         let originals = transfer::upload(&mut client, &mut job, &directory, false).await?;
@@ -273,6 +274,7 @@ async fn command(args: &Args, target: &Target, verbose: bool) -> Result<u8, Fail
         args.job.files.check_gets(&job.tasks[0], &[])?;
     }
 
+    client::refuse_changed_group()?;
     let mut client = Client::connect(target).await?;
     let mut uploaded = Vec::new();
     for source in args.job.uploads() {

@@ -305,3 +305,21 @@ fn another_group_than_the_primary_one_gets_a_warning() {
     let shown = site.out(&format!("setpriv --regid 4002 --keep-groups {submit}"));
     assert!(shown.contains("primary group"), "{shown}");
 }
+
+#[test]
+fn another_group_is_refused_if_the_primary_one_is_shared() {
+    if !rustix::process::geteuid().is_root() {
+        return testkit::skip("needs root");
+    }
+    let site = Site::new();
+    let under_sg = |primary: &str, command: &str| {
+        write(&site, "group", &format!("{primary}:x:0:\nlab:x:4002:\n"));
+        site.sh(&format!(
+            "unshare -m sh -c 'mount --bind group /etc/group && setpriv --regid 4002 --groups 0,4002 {command}' < /dev/null"
+        ))
+    };
+    for submit in ["sbatch -H --wrap true", "$(readlink -f bin/sbatch) run -d -- true"] {
+        refused(under_sg("users", submit), "`users`, not to the current group `lab`");
+        done(under_sg("root", submit));
+    }
+}
