@@ -1,5 +1,8 @@
 //! From tasks, CPUs and GPUs to nodes that each reserve the same: a task of Windlass, or a gang.
 
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
 use model::{Constraint, Counted, NodeSelection, Resources, gpus};
 use proto::api::NodeStatus;
 use proto::job::Label;
@@ -198,12 +201,42 @@ fn selection(
 }
 
 /// The names in `--exclude`: those of the cluster's nodes, and the unknown ones.
+///
+/// Scripts of other sites name unknown nodes. Another spelling of a node is refused, since the job could run there.
 pub(super) fn excluded(
     flags: &JobFlags,
     cluster: &[NodeStatus],
 ) -> Result<(Vec<String>, Vec<String>), String> {
     let names = hosts::expand(flags.exclude.as_deref().unwrap_or_default())?;
-    Ok(names.into_iter().partition(|name| cluster.iter().any(|node| node.name == *name)))
+    let (known, unknown): (Vec<String>, Vec<String>) =
+        names.into_iter().partition(|name| cluster.iter().any(|node| node.name == *name));
+
+    let remaining = cluster.iter().filter(|node| !known.contains(&node.name));
+    let by_spelling: BTreeMap<_, _> =
+        remaining.map(|node| (plain_name(&node.name), &node.name)).collect();
+    for name in &unknown {
+        if name.parse::<IpAddr>().is_ok() {
+            return Err(format!(
+                "--exclude: `{name}` is an address; write the name that `sinfo` shows"
+            ));
+        }
+        if let Some(meant) = by_spelling.get(&plain_name(name)) {
+            return Err(format!("--exclude: there is no node `{name}`; write `{meant}`"));
+        }
+    }
+    Ok((known, unknown))
+}
+
+/// A name without its domain, case, punctuation and leading zeros: `gpu1` for `GPU-01.lab`.
+fn plain_name(name: &str) -> String {
+    let host = name.split('.').next().unwrap_or(name);
+    let mut plain = String::new();
+    for letter in host.chars().filter(char::is_ascii_alphanumeric) {
+        if letter != '0' || plain.ends_with(|last: char| last.is_ascii_digit()) {
+            plain.push(letter.to_ascii_lowercase());
+        }
+    }
+    plain
 }
 
 pub(crate) fn labels(flag: &str, list: Option<&str>) -> Result<Vec<Constraint>, String> {
@@ -303,6 +336,11 @@ mod tests {
     }
 
     #[test]
+    fn only_leading_zeros_are_spelling() {
+        assert_eq!(["GPU-01.lab", "gpu10", "gpu0100"].map(plain_name), ["gpu1", "gpu10", "gpu100"]);
+    }
+
+    #[test]
     fn what_cannot_be_meant_is_refused_by_its_flag() {
         for (line, named) in [
             ("-p nope", "invalid partition specified: nope"),
@@ -313,6 +351,8 @@ mod tests {
             ("-C a|b", "--constraint"),
             ("-N2 -w a", "--nodelist"),
             ("-x a,b,g", "--exclude"),
+            ("-x G.lab.org", "write `g`"),
+            ("-x 10.0.0.1", "is an address"),
             ("--mem-per-gpu 1G", "--mem-per-gpu"),
         ] {
             assert!(shape(line).is_err_and(|why| why.contains(named)), "{line}");
