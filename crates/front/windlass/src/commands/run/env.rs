@@ -5,7 +5,6 @@ use std::ffi::{OsStr, OsString};
 use model::Secret;
 
 use crate::failure::Failure;
-use crate::show::out;
 
 /// Variables that describe the caller's terminal, shell or login session. They would be wrong in a task.
 const OF_SESSION: [&str; 27] = [
@@ -68,39 +67,31 @@ impl EnvArgs {
     }
 
     /// The one secret with all variables, if they are asked for so. Those that a task sets itself come before them.
-    pub(super) fn sealed(&self) -> Option<Secret> {
+    pub(super) fn sealed(&self) -> Result<Option<Secret>, Failure> {
         if !self.env_all && !self.secret_env_all {
-            return None;
+            return Ok(None);
         }
 
-        let all = own_variables();
-        Some(Secret::environment(all.iter().map(|(name, value)| (name.as_str(), value.as_str()))))
+        let all = inherited(std::env::vars_os())?;
+        let pairs = all.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+        Ok(Some(Secret::environment(pairs)))
     }
 }
 
-fn own_variables() -> Vec<(String, String)> {
-    let (all, skipped) = inherited(std::env::vars_os());
-    if !skipped.is_empty() {
-        out::note(format!("not passed on, because they are not UTF-8: `{}`", skipped.join("`, `")));
-    }
-    all
-}
-
-/// The variables that a task can use, and the names of those that cannot be sent.
+/// The variables that a task can use. One that cannot be sent is refused, since a program would take its default.
 fn inherited(
     variables: impl Iterator<Item = (OsString, OsString)>,
-) -> (Vec<(String, String)>, Vec<String>) {
+) -> Result<Vec<(String, String)>, Failure> {
     let mut taken = Vec::new();
-    let mut skipped = Vec::new();
     for (name, value) in variables.filter(|(name, _)| !is_of_session(name)) {
-        match (name.into_string(), value.into_string()) {
-            (Ok(name), Ok(value)) => taken.push((name, value)),
-            (Ok(name), _) => skipped.push(name),
-            (Err(name), _) => skipped.push(name.to_string_lossy().into_owned()),
-        }
+        let (Some(name), Some(value)) = (name.to_str(), value.to_str()) else {
+            let message = format!("--env-all: the variable `{}` is not UTF-8", name.display());
+            return Err(Failure::usage(message).hint("unset it, or name the others with `--env`"));
+        };
+        taken.push((name.to_owned(), value.to_owned()));
     }
     taken.sort_unstable();
-    (taken, skipped)
+    Ok(taken)
 }
 
 fn is_of_session(name: &OsStr) -> bool {
@@ -139,12 +130,19 @@ mod tests {
             ("HOME", "/root"),
             ("VIRTUAL_ENV", "/venv"),
         ];
-        let mut variables: Vec<(OsString, OsString)> =
-            pairs.iter().map(|(name, value)| (name.into(), value.into())).collect();
-        variables.push(("LATIN".into(), OsString::from_vec(vec![0xe4])));
-        let (taken, skipped) = inherited(variables.into_iter());
+        let variables =
+            pairs.iter().map(|(name, value)| (OsString::from(name), OsString::from(value)));
+        let taken = inherited(variables).unwrap();
         let names: Vec<_> = taken.iter().map(|(name, _)| name.as_str()).collect();
         assert_eq!(names, ["LANG", "PATH", "VIRTUAL_ENV"]);
-        assert_eq!(skipped, ["LATIN"]);
+    }
+
+    #[test]
+    fn a_variable_that_cannot_be_sent_is_refused() {
+        let latin = |name: &str| {
+            inherited(std::iter::once((OsString::from(name), OsString::from_vec(vec![0xe4]))))
+        };
+        assert!(latin("DATA").unwrap_err().message.contains("`DATA`"));
+        assert!(latin("OLDPWD").is_ok());
     }
 }

@@ -157,7 +157,7 @@ impl JobArgs {
             return Ok(());
         }
         let variables = self.env.variables()?;
-        let sealed = self.env.sealed();
+        let sealed = self.env.sealed()?;
         for task in &mut job.tasks {
             if let Some(mut sealed) = sealed.clone() {
                 // The variables of an `env_file` come last, so that they take precedence.
@@ -245,7 +245,7 @@ impl JobArgs {
 
         task.secrets = self.secrets.secrets()?;
         task.env = self.env.variables()?;
-        task.secrets.extend(self.env.sealed());
+        task.secrets.extend(self.env.sealed()?);
         task.named_secrets = self.secrets.named();
 
         task.container = self.container.container()?.into();
