@@ -21,7 +21,7 @@ const RETRY_AFTER_NO_SPACE: Duration = Duration::from_secs(60);
 pub struct FileService(pub(crate) Arc<Files>);
 
 impl FileService {
-    async fn with<T: Send + 'static>(
+    pub(crate) async fn with<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Arc<Files>) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Refused> {

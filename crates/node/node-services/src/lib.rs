@@ -40,6 +40,7 @@ pub mod processors;
 pub mod purge;
 pub mod rerun;
 mod rerun_chains;
+mod rerun_uploads;
 pub mod run_control;
 pub mod run_filter;
 pub mod runs;

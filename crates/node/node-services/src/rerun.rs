@@ -14,6 +14,7 @@ use query::rerun::Plan;
 use query::{HistoryReader, View, ticks};
 
 use super::rerun_chains;
+use super::rerun_uploads::has_uploads_per_element;
 use super::submit::{Origin, Submissions, Submitted};
 
 /// What is different in a rerun.
@@ -151,10 +152,6 @@ fn check_chain(plan: &Plan, older_runs: usize) -> Result<(), Refused> {
 /// Identifies the content of each upload.
 fn trees(task: &TaskSpec) -> impl Iterator<Item = [u8; 32]> {
     task.files.uploads.iter().filter_map(|upload| upload.tree)
-}
-
-fn has_uploads_per_element(task: &TaskSpec) -> bool {
-    task.files.uploads.iter().any(|upload| task.is_per_element(upload))
 }
 
 fn set_memory(task: &mut TaskSpec, bytes: u64) {

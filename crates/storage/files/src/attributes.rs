@@ -24,7 +24,7 @@ const NO_MODE: u16 = u16::MAX;
 
 impl StoredTree {
     /// The tree with the attributes of this one's entries, and the chunks of its file.
-    pub(crate) fn store_attributes(&self) -> Result<(StoredTree, BTreeMap<Hash, Bytes>), Error> {
+    pub fn store_attributes(&self) -> Result<(StoredTree, BTreeMap<Hash, Bytes>), Error> {
         let mut file = [MAGIC, &self.id].concat();
         for (_, _, attributes) in self.tree.entries_with_attributes() {
             let Attributes { mode, modified: (seconds, nanoseconds) } =

@@ -1,9 +1,6 @@
 //! The call that repeats a run, with the same job or with a corrected one.
 
-use std::path::Path;
-
-use model::job::normal_path;
-use model::{Hinted, JobId, JobSpec, Purpose, Role, Source, TaskFiles, TaskSpec, Upload};
+use model::{Hinted, JobId, JobSpec, Purpose, Role, Source, TaskFiles};
 use node_services::Refused;
 use node_services::rerun::Changes;
 use proto::api::{RerunRequest, RunOwner, SubmitResponse};
@@ -47,7 +44,8 @@ impl Service {
         if !request.uploads.is_empty() {
             let files = proto::job::Files { uploads: request.uploads, ..Default::default() };
             let uploads = TaskFiles::try_from(files).map_err(invalid)?.uploads;
-            replace_uploads(job.get_or_insert_with(|| JobSpec::clone(&old)), uploads)?;
+            let changed = job.take().unwrap_or_else(|| JobSpec::clone(&old));
+            job = Some(self.handle.files().replace_uploads(changed, uploads).await?);
         }
         if !request.image.is_empty() {
             let job = job.get_or_insert_with(|| JobSpec::clone(&old));
@@ -154,67 +152,4 @@ impl Service {
 /// A rerun with another job stays on the nodes that the run was aimed at.
 fn aim_of(run: &JobSpec) -> model::job::Aim {
     model::job::Aim { nodes: run.aimed_at().to_vec(), allow_drained: false }
-}
-
-/// Gives each upload its new content, in all tasks that have it.
-fn replace_uploads(job: &mut JobSpec, uploads: Vec<Upload>) -> Result<(), Refused> {
-    let of_elements = if job.tasks.iter().any(has_uploads_per_element) {
-        ", and only a new run can replace the files of single elements"
-    } else {
-        ""
-    };
-    for new in uploads.iter().take(TaskFiles::ENTRIES_MAX) {
-        let mut is_used = false;
-        for task in job.tasks.iter_mut().filter(|task| !task.files.uploads.is_empty()) {
-            is_used |= replace_upload(task, new);
-        }
-        if !is_used {
-            let all = job.tasks.iter().flat_map(|task| &task.files.uploads);
-            let mut paths = Vec::from_iter(all.take(5).map(|old| format!("`{}`", old.path)));
-            paths.dedup();
-            let has = if paths.is_empty() { "none".to_owned() } else { paths.join(", ") };
-            return Err(invalid(format!(
-                "the run has no upload `{}`; it has {has}{of_elements}",
-                new.path
-            )));
-        }
-    }
-    match uploads.len() {
-        ..=TaskFiles::ENTRIES_MAX => Ok(()),
-        _ => Err(invalid("uploads: there are more than 1,000")),
-    }
-}
-
-/// Replaces an upload of a task, or a part of one. Returns false if it has none such.
-fn replace_upload(task: &mut TaskSpec, new: &Upload) -> bool {
-    let place = |upload: &Upload| Upload::parts(&upload.path).ok().map(|(_, to)| to);
-    // An element's own file would hide the new one.
-    let may_add = !has_uploads_per_element(task);
-    let uploads = &mut task.files.uploads;
-    if uploads.iter().any(|old| place(old) == place(new)) {
-        for old in uploads.iter_mut().filter(|old| place(old) == place(new)) {
-            old.clone_from(new);
-        }
-    } else if may_add && uploads.iter().any(|old| is_part_of(new, old)) {
-        uploads.push(new.clone());
-    } else {
-        return false;
-    }
-
-    // A later upload wins, and the parts that were sent earlier must not.
-    uploads.sort_by_key(|old| !is_part_of(old, new));
-    true
-}
-
-fn has_uploads_per_element(task: &TaskSpec) -> bool {
-    task.files.uploads.iter().any(|upload| task.is_per_element(upload))
-}
-
-/// Whether one upload lies within another, both where it was read and in the task's directory.
-fn is_part_of(inner: &Upload, outer: &Upload) -> bool {
-    if inner.path.contains('=') || outer.path.contains('=') {
-        return false;
-    }
-    let paths = normal_path(&inner.path).zip(normal_path(&outer.path));
-    paths.is_some_and(|(inner, outer)| inner != outer && Path::new(&inner).starts_with(&outer))
 }

@@ -88,6 +88,22 @@ fn a_rerun_takes_one_file_of_an_uploaded_directory() {
 }
 
 #[test]
+fn a_directory_that_is_uploaded_again_loses_its_deleted_files() {
+    let node = Home::new().up();
+    let src = node.home().path().join("src");
+    std::fs::create_dir_all(src.join("conf")).unwrap();
+    write(&node, "src/conf/a", "a");
+    write(&node, "src/conf/b", "b");
+    write(&node, "src/conf.sh", "echo src/conf/*");
+    line(&node, "run --upload src -- sh src/conf.sh");
+
+    std::fs::rename(src.join("conf/b"), src.join("conf/c")).unwrap();
+    assert_eq!(done(line(&node, "rerun --wait --upload src/conf 1")), "src/conf/a src/conf/c\n");
+    std::fs::remove_file(src.join("conf/c")).unwrap();
+    assert_eq!(done(line(&node, "rerun --wait --upload src 2")), "src/conf/a\n");
+}
+
+#[test]
 fn the_rerun_of_a_tick_says_that_its_files_are_old_and_that_a_file_does_not_repair_it() {
     let node = Home::new().up();
     write(&node, "load.sh", "false");

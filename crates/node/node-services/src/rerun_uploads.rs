@@ -1,0 +1,129 @@
+//! The uploads that a rerun replaces.
+//!
+//! A path that is uploaded again must have only its current content, even if it is a part of an older upload. Such a
+//! part is therefore written into that upload's tree: laid over it, it would keep the files that were deleted.
+
+use std::collections::BTreeMap;
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
+
+use files::{ChunkReader, Error, Hash, Sink, Tree};
+use model::job::normal_path;
+use model::{JobSpec, Refused, TaskFiles, TaskSpec, Upload};
+use node_cluster::files::Files;
+
+use crate::files::FileService;
+
+impl FileService {
+    /// Gives each of these uploads its new content, in all tasks that have it or an upload around it.
+    pub async fn replace_uploads(
+        &self,
+        mut job: JobSpec,
+        uploads: Vec<Upload>,
+    ) -> Result<JobSpec, Refused> {
+        if uploads.len() > TaskFiles::ENTRIES_MAX {
+            return Err(Refused::invalid("uploads: there are more than 1,000"));
+        }
+        self.with(move |files| {
+            for new in &uploads {
+                replace(files, &mut job, new)?;
+            }
+            Ok(job)
+        })
+        .await
+    }
+}
+
+fn replace(files: &Files, job: &mut JobSpec, new: &Upload) -> Result<(), Error> {
+    let place = |upload: &Upload| Upload::parts(&upload.path).ok().map(|(_, to)| to);
+    let mut is_used = false;
+    // The tasks of a graph often share an upload.
+    let mut updated: BTreeMap<Upload, Upload> = BTreeMap::new();
+
+    for task in job.tasks.iter_mut().filter(|task| !task.files.uploads.is_empty()) {
+        // An element's own file would hide the new one.
+        let takes_parts = !has_uploads_per_element(task);
+        let uploads = &mut task.files.uploads;
+        for old in uploads.iter_mut() {
+            if place(old) == place(new) {
+                old.clone_from(new);
+                is_used = true;
+            } else if takes_parts && is_part_of(new, old) {
+                if !updated.contains_key(&*old) {
+                    updated.insert(old.clone(), with_part(files, &job.owner, old, new)?);
+                }
+                *old = updated[&*old].clone();
+                is_used = true;
+            }
+        }
+
+        // A later upload wins, and the parts that were sent earlier must not.
+        uploads.sort_by_key(|old| !is_part_of(old, new));
+    }
+
+    if is_used { Ok(()) } else { Err(no_such_upload(job, new)) }
+}
+
+/// Stores `outer` with `part` in place of all that it has at that path.
+fn with_part(files: &Files, owner: &str, outer: &Upload, part: &Upload) -> Result<Upload, Error> {
+    let old = match load(files, outer) {
+        // The submission refuses it, unless no repeated task needs it.
+        Err(Error::Missing) => return Ok(outer.clone()),
+        loaded => loaded?,
+    };
+    let place = normal_path(&part.path).unwrap_or_default();
+    let mut tree = old.filter(|path| !Path::new(OsStr::from_bytes(path)).starts_with(&place))?;
+    tree.graft(b"", &load(files, part)?, b"")?;
+
+    let stored = tree.store()?;
+    let sink = files.store.upload_for(owner);
+    let mut attributes = None;
+    if outer.attributes.is_some() || part.attributes.is_some() {
+        let (list, content) = stored.store_attributes()?;
+        attributes = Some(list.id);
+        sink.put(content.into_values().chain(list.own_chunks.into_values()).collect())?;
+    }
+    sink.put(stored.own_chunks.into_values().collect())?;
+    Ok(Upload { path: outer.path.clone(), tree: Some(stored.id), attributes })
+}
+
+/// The entries of an upload, with their times and modes if those are still stored.
+fn load(files: &Files, upload: &Upload) -> Result<Tree, Error> {
+    let mut stored = files.load(upload.tree.ok_or(Error::Missing)?)?;
+    if let Some(id) = upload.attributes {
+        match stored.load_attributes(id, |hash: &Hash| ChunkReader::one(files, hash)) {
+            Ok(()) | Err(Error::Missing) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(stored.tree)
+}
+
+fn no_such_upload(job: &JobSpec, new: &Upload) -> Error {
+    let all = job.tasks.iter().flat_map(|task| &task.files.uploads);
+    let mut paths = Vec::from_iter(all.take(5).map(|old| format!("`{}`", old.path)));
+    paths.dedup();
+    let has = if paths.is_empty() { "none".to_owned() } else { paths.join(", ") };
+    let of_elements = if job.tasks.iter().any(has_uploads_per_element) {
+        ", and only a new run can replace the files of single elements"
+    } else {
+        ""
+    };
+    Error::Invalid(format!("the run has no upload `{}`; it has {has}{of_elements}", new.path))
+}
+
+pub(crate) fn has_uploads_per_element(task: &TaskSpec) -> bool {
+    task.files.uploads.iter().any(|upload| task.is_per_element(upload))
+}
+
+/// Whether one upload lies within another, both where it was read and in the task's directory.
+fn is_part_of(inner: &Upload, outer: &Upload) -> bool {
+    let paths = plain_path(inner).zip(plain_path(outer));
+    paths.is_some_and(|(inner, outer)| inner != outer && Path::new(&inner).starts_with(&outer))
+}
+
+/// The path of an upload, if it is the same where it was read and in the task's directory.
+fn plain_path(upload: &Upload) -> Option<String> {
+    if upload.path.contains('=') { None } else { normal_path(&upload.path) }
+}
