@@ -8,11 +8,12 @@
 use std::collections::BTreeSet;
 
 use history::History;
-use model::{JobId, JobSpec, Refused, Source, TaskSpec, TaskState};
+use model::{JobId, JobSpec, Refused, Source, TaskSpec, TaskState, Upload};
 use node_cluster::read::StateReader;
 use query::rerun::Plan;
 use query::{HistoryReader, View, ticks};
 
+use super::files::FileService;
 use super::rerun_chains;
 use super::rerun_uploads::has_uploads_per_element;
 use super::submit::{Origin, Submissions, Submitted};
@@ -24,6 +25,8 @@ pub struct Changes {
     pub job: Option<JobSpec>,
     /// Whether the caller has just uploaded files for that job.
     pub has_new_files: bool,
+    /// The uploads that have replaced those of that job, or parts of them.
+    pub uploads: Vec<Upload>,
     /// The memory that the repeated tasks reserve.
     pub memory_bytes: Option<u64>,
     /// The timeout of the repeated tasks.
@@ -81,7 +84,8 @@ impl Reruns<'_> {
         let older = self.history.read(|history| query::older_runs(&view, history, &resolved)).await;
         let history = self.history.unlimited();
         let chosen = states.to_vec();
-        let Changes { mut job, has_new_files, memory_bytes, timeout_ms, narrowing } = changes;
+        let Changes { mut job, has_new_files, uploads, memory_bytes, timeout_ms, narrowing } =
+            changes;
         let mut has_other_day = false;
         if let Some(job) = &mut job {
             has_other_day = ticks::is_for_another_day(&view, &history, &resolved.spec, job);
@@ -101,6 +105,7 @@ impl Reruns<'_> {
         let mut plan = plan.ok_or_else(|| nothing_to_repeat(id, states))?;
         check_chain(&plan, older.len())?;
         system::blocking::in_place(|| plan.check_later_runs(&view, &self.history.unlimited()))?;
+        FileService(self.submissions.files.clone()).refuse_hidden_uploads(&plan, &uploads).await?;
 
         let tasks = plan.spec.tasks.iter_mut().zip(&plan.rerun.tasks);
         let mut has_old_files = false;

@@ -8,10 +8,11 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
-use files::{ChunkReader, Error, Hash, Sink, Tree};
+use files::{ChunkReader, Entry, Error, Hash, Sink, Tree};
 use model::job::normal_path;
-use model::{JobSpec, Refused, TaskFiles, TaskSpec, Upload};
+use model::{Hinted, JobSpec, Refused, TaskFiles, TaskSpec, Upload};
 use node_cluster::files::Files;
+use query::rerun::Plan;
 
 use crate::files::FileService;
 
@@ -33,6 +34,73 @@ impl FileService {
         })
         .await
     }
+
+    /// Refuses a rerun in which an element's own file would hide another content of it in one of the `new` uploads.
+    pub(crate) async fn refuse_hidden_uploads(
+        &self,
+        plan: &Plan,
+        new: &[Upload],
+    ) -> Result<(), Refused> {
+        // With a destination, an element's file is meant to take the place of another file.
+        let plain_tree = |upload: &Upload| plain_path(upload).and(upload.tree);
+        let new_trees = Vec::from_iter(new.iter().filter_map(plain_tree));
+        if new_trees.is_empty() {
+            return Ok(());
+        }
+
+        let mut repeated = Vec::new();
+        for (task, rerun) in plan.spec.tasks.iter().zip(&plan.rerun.tasks) {
+            let own = task.files.uploads.iter().filter(|upload| task.is_per_element(upload));
+            for tree in own.filter_map(plain_tree) {
+                let indices = task.indices();
+                let ordinals = proto::element_ranges(&rerun.ordinals).flatten();
+                repeated.push((tree, Vec::from_iter(ordinals.map(|at| indices.index(at)))));
+            }
+        }
+        repeated.retain(|(_, indices)| !indices.is_empty());
+        if repeated.is_empty() {
+            return Ok(());
+        }
+
+        match self.with(move |files| first_hidden(files, &repeated, &new_trees)).await? {
+            None => Ok(()),
+            Some(path) => Err(Refused::Invalid(Hinted::new(
+                format!(
+                    "`{path}` has changed, and only a new run can replace the files of single elements"
+                ),
+                "`windlass run` takes the changed files; to repeat with the old ones, upload only the other paths",
+            ))),
+        }
+    }
+}
+
+/// The first file that one of the `new` trees has with another content than an element. `repeated` has the trees with
+/// a directory for each element, and the indices to look at.
+fn first_hidden(
+    files: &Files,
+    repeated: &[(Hash, Vec<u32>)],
+    new: &[Hash],
+) -> Result<Option<String>, Error> {
+    let mut uploaded = Tree::default();
+    for id in new {
+        uploaded.graft(b"", &files.load(*id)?.tree, b"")?;
+    }
+
+    for (id, indices) in repeated {
+        let all = files.load(*id)?.tree;
+        for index in indices {
+            let own = all.below(index.to_string().as_bytes())?;
+            for (path, entry) in own.entries() {
+                if let Entry::File { chunks: before, .. } = entry
+                    && let Some(Entry::File { chunks: now, .. }) = uploaded.get(path)
+                    && before != now
+                {
+                    return Ok(Some(String::from_utf8_lossy(path).into_owned()));
+                }
+            }
+        }
+    }
+    Ok(None)
 }
 
 fn replace(files: &Files, job: &mut JobSpec, new: &Upload) -> Result<(), Error> {
@@ -42,14 +110,12 @@ fn replace(files: &Files, job: &mut JobSpec, new: &Upload) -> Result<(), Error> 
     let mut updated: BTreeMap<Upload, Upload> = BTreeMap::new();
 
     for task in job.tasks.iter_mut().filter(|task| !task.files.uploads.is_empty()) {
-        // An element's own file would hide the new one.
-        let takes_parts = !has_uploads_per_element(task);
         let uploads = &mut task.files.uploads;
         for old in uploads.iter_mut() {
             if place(old) == place(new) {
                 old.clone_from(new);
                 is_used = true;
-            } else if takes_parts && is_part_of(new, old) {
+            } else if is_part_of(new, old) {
                 if !updated.contains_key(&*old) {
                     updated.insert(old.clone(), with_part(files, &job.owner, old, new)?);
                 }

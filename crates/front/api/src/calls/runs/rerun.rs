@@ -41,11 +41,11 @@ impl Service {
         };
 
         let has_new_files = request.job.is_some() || !request.uploads.is_empty();
-        if !request.uploads.is_empty() {
-            let files = proto::job::Files { uploads: request.uploads, ..Default::default() };
-            let uploads = TaskFiles::try_from(files).map_err(invalid)?.uploads;
+        let files = proto::job::Files { uploads: request.uploads, ..Default::default() };
+        let uploads = TaskFiles::try_from(files).map_err(invalid)?.uploads;
+        if !uploads.is_empty() {
             let changed = job.take().unwrap_or_else(|| JobSpec::clone(&old));
-            job = Some(self.handle.files().replace_uploads(changed, uploads).await?);
+            job = Some(self.handle.files().replace_uploads(changed, uploads.clone()).await?);
         }
         if !request.image.is_empty() {
             let job = job.get_or_insert_with(|| JobSpec::clone(&old));
@@ -60,7 +60,7 @@ impl Service {
         let mut narrowing = model::Narrowing::clone(&old.narrowing);
         narrowing.is_own_details |= caller.narrowing.is_own_details;
         let timeout_ms = request.timeout_ms;
-        let changes = Changes { job, has_new_files, memory_bytes, timeout_ms, narrowing };
+        let changes = Changes { job, has_new_files, uploads, memory_bytes, timeout_ms, narrowing };
 
         let other_owners = self.other_owners(caller, &id).await?;
         let handle = self.handle_for(caller);

@@ -104,6 +104,29 @@ fn a_directory_that_is_uploaded_again_loses_its_deleted_files() {
 }
 
 #[test]
+fn the_old_file_of_an_element_does_not_hide_a_new_upload() {
+    let node = Home::new().up();
+    std::fs::create_dir(node.home().path().join("src")).unwrap();
+    write(&node, "src/a.txt", "good");
+    write(&node, "src/b.txt", "bad");
+    write(&node, "src/t.sh", "grep -q good $1");
+    line(&node, "run --upload src --each-file src/*.txt -- sh src/t.sh {}");
+
+    write(&node, "src/b.txt", "good");
+    for path in ["src", "src/b.txt"] {
+        let shown = line(&node, &format!("rerun --failed --upload {path} 1"));
+        refused(shown, "`src/b.txt` has changed");
+    }
+    write(&node, "src/t.sh", "true");
+    rerun_of(&node, "1", "--upload src/t.sh", true);
+
+    // The element of this file is not repeated.
+    write(&node, "src/a.txt", "edited");
+    write(&node, "src/b.txt", "bad");
+    rerun_of(&node, "1", "--upload src", true);
+}
+
+#[test]
 fn the_rerun_of_a_tick_says_that_its_files_are_old_and_that_a_file_does_not_repair_it() {
     let node = Home::new().up();
     write(&node, "load.sh", "false");
