@@ -3,7 +3,7 @@
 //! A path that is uploaded again must have only its current content, even if it is a part of an older upload. Such a
 //! part is therefore written into that upload's tree: laid over it, it would keep the files that were deleted.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
@@ -15,6 +15,9 @@ use node_cluster::files::Files;
 use query::rerun::Plan;
 
 use crate::files::FileService;
+
+/// How many of the inputs that stay old are named.
+const NAMES_MAX: usize = 10;
 
 impl FileService {
     /// Gives each of these uploads its new content, in all tasks that have it or an upload around it.
@@ -164,6 +167,39 @@ fn load(files: &Files, upload: &Upload) -> Result<Tree, Error> {
         }
     }
     Ok(stored.tree)
+}
+
+/// Names the inputs of the repeated tasks that stay as they were, although there are `new` uploads.
+pub(crate) fn warning(plan: &Plan, new: &[Upload]) -> Option<String> {
+    if new.is_empty() {
+        return None;
+    }
+
+    let mut names = BTreeSet::new();
+    let tasks = plan.spec.tasks.iter().zip(&plan.rerun.tasks);
+    for (task, _) in tasks.filter(|(_, rerun)| !rerun.ordinals.is_empty()) {
+        if task.items.is_some() {
+            names.insert("the list or table of the elements".to_owned());
+        }
+        for old in
+            task.files.uploads.iter().filter(|old| new.iter().all(|one| one.path != old.path))
+        {
+            names.insert(if task.is_per_element(old) {
+                "the files of single elements".to_owned()
+            } else if new.iter().any(|one| is_part_of(one, old)) {
+                format!("the rest of `{}`", old.path)
+            } else {
+                format!("`{}`", old.path)
+            });
+        }
+    }
+    if names.is_empty() {
+        return None;
+    }
+
+    let more = if names.len() > NAMES_MAX { ", and more" } else { "" };
+    let names = Vec::from_iter(names.into_iter().take(NAMES_MAX)).join(", ");
+    Some(format!("not uploaded again, and so without any later changes: {names}{more}"))
 }
 
 fn no_such_upload(job: &JobSpec, new: &Upload) -> Error {

@@ -127,6 +127,19 @@ fn the_old_file_of_an_element_does_not_hide_a_new_upload() {
 }
 
 #[test]
+fn a_rerun_with_an_upload_names_what_stays_old() {
+    let node = Home::new().up();
+    write(&node, "t.sh", "false");
+    write(&node, "cfg", "");
+    write(&node, "rows.csv", "n,m\n1,2\n");
+    line(&node, "run --upload t.sh --upload cfg --each-row rows.csv -- sh t.sh {n}");
+
+    let said = rerun(&node, "--upload t.sh", false);
+    assert!(said.contains("changes: `cfg`, the list or table of the elements"), "{said}");
+    assert!(!rerun(&node, "--upload t.sh --upload cfg", false).contains("`cfg`"));
+}
+
+#[test]
 fn the_rerun_of_a_tick_says_that_its_files_are_old_and_that_a_file_does_not_repair_it() {
     let node = Home::new().up();
     write(&node, "load.sh", "false");
