@@ -113,8 +113,11 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         id = Selector { task: Some(TaskSelector::Name(task.clone())), ..selector }.to_string();
     }
 
-    let (changes, originals) = changes(&mut client, &args, &id).await?;
     let mut destination = Destination::of_run(&client, &id).await;
+    if let Some(destination) = &mut destination {
+        check_directory(&args, destination)?;
+    }
+    let (changes, originals) = changes(&mut client, &args, &id).await?;
     if let Some(destination) = &mut destination {
         destination.note_submission(&originals);
     }
@@ -161,6 +164,46 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         out::line(answer.run.to_string())?;
     }
     Ok(0)
+}
+
+/// Keeps the results of files from another directory, such as a copy of the project, out of the old run's.
+fn check_directory(args: &Args, destination: &mut Destination) -> Result<(), Failure> {
+    let directory = destination.directory().to_owned();
+    let will_fetch = args.wait && destination.fetches();
+
+    if let Some(path) = source_outside_of(&directory, args) {
+        if will_fetch {
+            return Err(Failure::usage(format!(
+                "the results would replace those in `{}`, but `{}` is not the one of that directory",
+                directory.display(),
+                path.display()
+            ))
+            .hint("leave out `--wait`, and fetch them here with `windlass artifact get`; or use `windlass run`"));
+        }
+        destination.move_here();
+    } else if will_fetch && std::env::current_dir().is_ok_and(|current| current != directory) {
+        out::note(format!("files are fetched to `{}`, as for the old run", directory.display()));
+    }
+    Ok(())
+}
+
+/// The first upload or job file that `directory` has neither under the given path, nor under its name in the task.
+fn source_outside_of<'a>(directory: &Path, args: &'a Args) -> Option<&'a Path> {
+    let is_outside = |path: &Path, name: &Path| {
+        // The upload reports a path that does not exist.
+        let Ok(source) = path.canonicalize() else { return false };
+        let is_source = |at: &Path| directory.join(at).canonicalize().is_ok_and(|at| at == source);
+        !is_source(path) && !is_source(name)
+    };
+
+    if let Some(file) = args.file.as_deref()
+        && is_outside(file, Path::new(file.file_name()?))
+    {
+        return Some(file);
+    }
+    let mut uploads = args.uploads.iter().filter_map(|text| Upload::parts(text).ok());
+    let (path, _) = uploads.find(|(path, to)| is_outside(Path::new(path), Path::new(to)))?;
+    Some(Path::new(path))
 }
 
 /// A request with only what is different from the old run, and the files that were uploaded for it.

@@ -9,7 +9,7 @@ mod origins;
 mod record;
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use client::Client;
@@ -88,6 +88,22 @@ impl Destination {
             known.directory = std::env::current_dir().ok()?;
         }
         Some(known)
+    }
+
+    /// Where relative paths start.
+    pub(crate) fn directory(&self) -> &Path {
+        &self.directory
+    }
+
+    /// Whether waiting for the run writes any files.
+    pub(crate) fn fetches(&self) -> bool {
+        !self.gets.is_empty()
+    }
+
+    /// Changes to the current directory, to which nothing has been fetched yet.
+    pub(crate) fn move_here(&mut self) {
+        self.directory = std::env::current_dir().unwrap_or_default();
+        self.fetched_before_ms = 0;
     }
 
     /// Notes it for the reruns of a run that has just been submitted.

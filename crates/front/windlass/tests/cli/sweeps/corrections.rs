@@ -1,7 +1,7 @@
 //! A rerun takes a fix, and keeps what has succeeded.
 
 use crate::jobs::{apply, done, line, read, refused, write};
-use crate::node::{Home, Node};
+use crate::node::{CommandOutput, Home, Node};
 
 /// Waits for the run that a rerun has printed, and returns what that has said beside.
 fn rerun(node: &Node, flags: &str, succeeds: bool) -> String {
@@ -137,6 +137,30 @@ fn a_rerun_with_an_upload_names_what_stays_old() {
     let said = rerun(&node, "--upload t.sh", false);
     assert!(said.contains("changes: `cfg`, the list or table of the elements"), "{said}");
     assert!(!rerun(&node, "--upload t.sh --upload cfg", false).contains("`cfg`"));
+}
+
+#[test]
+fn a_rerun_in_a_copy_of_the_project_leaves_the_results_of_the_original() {
+    let node = Home::new().up();
+    let within = |dir: &str, words: &str| {
+        let mut command = node.command(&Vec::from_iter(words.split(' ')));
+        CommandOutput(command.current_dir(node.home().path().join(dir)).output().unwrap())
+    };
+    for dir in ["p", "q"] {
+        std::fs::create_dir(node.home().path().join(dir)).unwrap();
+        write(&node, &format!("{dir}/t.sh"), &format!("printf {dir} > o"));
+    }
+    done(within("p", "run --upload t.sh --get o -- sh t.sh"));
+
+    refused(within("q", "rerun --wait --upload t.sh 1"), "the results would replace those in");
+    done(within("q", "rerun --upload t.sh 1"));
+    done(line(&node, "wait 2"));
+    done(within("q", "rerun --wait 2"));
+    assert_eq!([read(&node, "p/o"), read(&node, "q/o")], ["p", "q"]);
+
+    let original = within("q", "rerun --wait --upload ../p/t.sh 1");
+    assert!(original.to_string().contains("/p`, as for the old run"), "{original}");
+    done(original);
 }
 
 #[test]
