@@ -19,6 +19,7 @@ use model::job::slurm::STEP_PARENT;
 use proto::frame::{self, Decoder};
 use proto::step::from_step::Kind;
 use proto::step::{FromStep, Order, Task, ToStep, to_step};
+use rustix::fs::Mode;
 use rustix::process::{Pid, Signal, kill_process_group};
 use system::tmpdir;
 use task_variables::slurm::GPU_COPIES;
@@ -103,8 +104,16 @@ pub(crate) fn execute_at_terminal() -> Result<u8, Failure> {
     };
 
     rustix::stdio::dup2_stdin(io::stdout()).map_err(client::terminal::unusable)?;
-    system::limits::adopt(&order.limits);
+    adopt_settings(&order);
     Err(become_first_task(&order))
+}
+
+/// Takes on the limits and the umask of `srun`, which only a process on its own node inherits.
+fn adopt_settings(order: &Order) {
+    system::limits::adopt(&order.limits);
+    if let Some(mask) = order.umask {
+        rustix::process::umask(Mode::from_bits_truncate(mask));
+    }
 }
 
 /// Replaces this process with the first task, which so has its terminal. Returns only if that fails.
@@ -119,7 +128,7 @@ pub(crate) fn become_first_task(order: &Order) -> Failure {
 fn start(order: &Order) -> mpsc::Sender<Vec<u8>> {
     let mut inputs: Vec<ChildStdin> = Vec::new();
     let mut attendants = Vec::new();
-    system::limits::adopt(&order.limits);
+    adopt_settings(order);
     for task in &order.tasks {
         let rank = task.rank;
         match spawn(order, task) {

@@ -39,7 +39,12 @@ pub(crate) async fn execute(words: &[OsString], context: GetContext) -> Result<u
                 "give each value, as in `--export=NAME=\"$NAME\"`; the step has those of its job",
             ));
         }
-        (Some(id), None) => return join::execute(id, flags.pty, words, &context()?).await,
+        (Some(id), None) => {
+            let mask = flags.job.umask.unwrap_or_else(client::own_umask);
+            let mut all = vec![OsString::from(format!("--umask={mask:03o}"))];
+            all.extend_from_slice(words);
+            return join::execute(id, flags.pty, &all, &context()?).await;
+        }
         (None, _) => {}
     }
 

@@ -35,6 +35,7 @@ pub(super) fn all(
         cwd: cwd.as_os_str().as_bytes().to_vec(),
         env: variables(job, step, number, shares, flags),
         limits: flags.job.limits(),
+        umask: Some(client::own_umask()),
         has_stdin: flags.input.as_deref() != Some("none"),
         ..Order::default()
     };

@@ -62,6 +62,14 @@ fn srun_and_mpirun_fill_node_after_node() {
 }
 
 #[test]
+fn a_step_has_the_umask_of_srun_on_each_node() {
+    let (harness, [a, _worker]) = two_nodes();
+    write_script(&harness, "umask 077; srun sh -c umask; srun --umask=007 sh -c umask");
+    let shown = sh(&harness, &a, "umask 022; sbatch -W -Q -N2 -o out job.sh; cat out");
+    assert_eq!(shown, "0077\n0077\n0007\n0007\n");
+}
+
+#[test]
 fn submitit_has_two_tasks_on_each_of_two_nodes() {
     let (harness, [a, _worker]) = two_nodes();
     let python = testkit::needs::python("submitit").display().to_string();

@@ -146,6 +146,7 @@ fn a_step_from_outside_shares_the_cpus_of_its_job() {
     assert_eq!(shown, "3.0 sub in\n3.1 sub in\n");
     assert_eq!(site.sh("srun --jobid=2 -n1 sh -c 'exit 7'").0.status.code(), Some(7));
     refused(site.sh("srun --jobid=2 --export=HOME true"), "cannot get your variables");
+    assert_eq!(site.out("umask 077; srun --jobid=2 -n1 sh -c umask"), "0077\n");
     assert_eq!(site.out("srun --jobid=2 -n1 --export=A=1 sh -c 'echo $A'"), "1\n");
 
     let holds = format!("srun --jobid 2 sh -c 'touch held; {script}'");
