@@ -10,7 +10,7 @@ use gang_exec::{Caller, PROGRAM};
 use proto::frame;
 use proto::step::{FromStep, Order, from_step, to_step};
 use rustix::event::{PollFd, PollFlags, poll};
-use rustix::process::Signal;
+use rustix::process::{Signal, getegid, getgroups};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until, timeout};
 
@@ -23,6 +23,7 @@ use crate::step;
 
 /// A longer line is passed on in pieces.
 const LINE_BYTES_MAX: usize = 64 << 10;
+const GROUP_HINT: &str = "change the group inside of the step: `srun sg GROUP -c COMMAND`";
 
 /// The tasks of a running step.
 struct Tasks {
@@ -58,11 +59,19 @@ pub(super) async fn execute(
             "Unable to create step for job {id}: Requested nodes are busy"
         )));
     };
-    let (number, shares) = entered.map_err(failed("note the step"))?;
+    let (number, shares) = entered.map_err(|error| {
+        let failure = failed("note the step")(error);
+        if has_left_group(&job) { failure.hint(GROUP_HINT) } else { failure }
+    })?;
 
-    let orders = order::all(&job, &step, number, &shares, &flags)?;
     let variable = |name| std::env::var(name).unwrap_or_default();
     let this_node: usize = variable("WINDLASS_GANG_RANK").parse().unwrap_or(0);
+    if shares.iter().any(|(node, ..)| *node != this_node) && has_left_group(&job) {
+        let message = "the tasks on other nodes would get your primary group, not the current one";
+        return Err(Failure::new(message).hint(GROUP_HINT));
+    }
+
+    let orders = order::all(&job, &step, number, &shares, &flags)?;
     if flags.pty {
         let node = shares[0].0;
         if node == this_node {
@@ -111,6 +120,15 @@ pub(super) async fn execute(
     drop(sender);
     while events.recv().await.is_some() {}
     Ok(tasks.exit_code)
+}
+
+/// Whether this process runs under `sg` or `newgrp`, which keep the group of the job among the others.
+///
+/// Other nodes could follow only by putting `sg` before each task, which drops variables and does not pass on signals.
+fn has_left_group(job: &Allocation) -> bool {
+    let Some(of_job) = job.number::<u32>("JOB_GID") else { return false };
+    let others = getgroups().unwrap_or_default();
+    getegid().as_raw() != of_job && others.iter().any(|group| group.as_raw() == of_job)
 }
 
 /// Runs the first task at a terminal in another member of the job.

@@ -4,6 +4,7 @@
 
 use std::fs::File;
 use std::io::{self, Seek, Write};
+use std::path::{Path, PathBuf};
 
 use backoff::Backoff;
 use model::job::slurm::STEP_PARENT;
@@ -13,6 +14,10 @@ use super::allocation::{Allocation, Share, Step};
 
 /// The first and the longest pause between two looks at it.
 const PAUSES: Backoff = Backoff::ms(5, 200);
+/// How many processes, from this one upwards, are searched for its descriptor.
+const GENERATIONS_MAX: usize = 64;
+/// Where its descriptor leads.
+const LINK: &str = "/memfd:steps (deleted)";
 
 /// The number of the next step, and the pid and the shares of each one that may be running.
 type Content = (u32, Vec<(u32, Vec<Share>)>);
@@ -42,7 +47,7 @@ fn try_to_enter(
         return Ok(job.place(step, &[]).map(|shares| (0, shares)));
     };
 
-    let mut file = File::options().read(true).write(true).open(path)?;
+    let mut file = open(path.as_ref())?;
     file.lock()?;
     let (number, mut steps): Content =
         serde_json::from_str(&io::read_to_string(&file)?).unwrap_or_default();
@@ -62,6 +67,28 @@ fn try_to_enter(
     file.rewind()?;
     file.write_all(&serde_json::to_vec(&(number + 1, steps))?)?;
     Ok(Some((number, shares)))
+}
+
+/// `path` is a descriptor of the job's main process, which Linux closes to a process with another group, as under
+/// `sg`. That process has inherited the descriptor, or else one of its ancestors with the same group has.
+fn open(path: &Path) -> io::Result<File> {
+    let open_at = |path: &Path| File::options().read(true).write(true).open(path);
+    let refusal = match open_at(path) {
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => error,
+        opened => return opened,
+    };
+
+    let descriptor = path.file_name().unwrap_or_default();
+    let inherited = std::iter::successors(Some(std::process::id()), |pid| parent_of(*pid))
+        .take(GENERATIONS_MAX)
+        .map(|pid| PathBuf::from(format!("/proc/{pid}/fd")).join(descriptor))
+        .find(|path| std::fs::read_link(path).is_ok_and(|link| link == Path::new(LINK)));
+    inherited.map_or(Err(refusal), |path| open_at(&path))
+}
+
+fn parent_of(pid: u32) -> Option<u32> {
+    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
+    stat.rsplit_once(") ")?.1.split(' ').nth(1)?.parse().ok()
 }
 
 fn is_running(pid: u32) -> bool {

@@ -70,6 +70,21 @@ fn a_step_has_the_umask_of_srun_on_each_node() {
 }
 
 #[test]
+fn a_step_under_another_group_runs_only_on_the_node_of_srun() {
+    if !rustix::process::geteuid().is_root() {
+        return testkit::skip("needs root");
+    }
+    let (harness, [a, _worker]) = two_nodes();
+    // Like `sg`, and without the right of root to look into any process.
+    let script = r#"sg='setpriv --regid 4002 --groups 0,4002 --bounding-set -sys_ptrace --inh-caps -sys_ptrace'
+        $sg srun -N1 -n1 id -g
+        $sg bash -c "srun -N1 -n1 id -g ${WINDLASS_STEPS##*/}>&-; true"
+        $sg srun id -g 2>&1 | grep -c 'would get your primary group'"#;
+    write_script(&harness, script);
+    assert_eq!(sh(&harness, &a, "sbatch -W -Q -N2 -o out job.sh; cat out"), "4002\n4002\n1\n");
+}
+
+#[test]
 fn submitit_has_two_tasks_on_each_of_two_nodes() {
     let (harness, [a, _worker]) = two_nodes();
     let python = testkit::needs::python("submitit").display().to_string();
