@@ -6,9 +6,12 @@
 use std::fs::{self, File};
 use std::io;
 
-/// Copies a file that is not empty to `NAME.before-INCARNATION`, unless an earlier attempt has done so.
+/// Copies a file that is not empty to `.NAME.before-INCARNATION`, unless an earlier attempt has done so.
+///
+/// The copy is hidden, so that a pattern such as `part-*` does not match it too.
 pub(super) fn keep_copy(name: &str, incarnation: &str) -> io::Result<()> {
-    let copy = format!("{name}.before-{incarnation}");
+    let (dir, file) = name.split_at(name.rfind('/').map_or(0, |at| at + 1));
+    let copy = format!("{dir}.{file}.before-{incarnation}");
     let has_content = fs::metadata(name).is_ok_and(|meta| meta.is_file() && meta.len() > 0);
     // A name such as `/dev/stdout` may lead to a file too.
     let is_descriptor = ["/dev/std", "/dev/fd/", "/proc/"].iter().any(|dir| name.starts_with(dir));
@@ -42,7 +45,7 @@ mod tests {
             fs::write(&name, content).unwrap();
             keep_copy(&name, "2").unwrap();
         }
-        assert_eq!(fs::read_to_string(format!("{name}.before-2")).unwrap(), "finished");
+        assert_eq!(fs::read_to_string(dir.path().join(".out.before-2")).unwrap(), "finished");
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 2);
     }
 }

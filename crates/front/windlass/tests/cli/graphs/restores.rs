@@ -194,7 +194,7 @@ fn a_run_that_is_repeated_after_a_restore_keeps_a_copy_of_its_output_file() {
 
     done(node.windlass(&["release", "1"]));
     done(node.windlass(&["wait", "1"]));
-    assert_eq!([read(&node, "old"), read(&node, "old.before-2")], ["again\n", "finished\n"]);
+    assert_eq!([read(&node, "old"), read(&node, ".old.before-2")], ["again\n", "finished\n"]);
     done(node.windlass(&["run", "--output", "new", "--", "true"]));
-    assert!(!node.home().path().join("new.before-2").exists());
+    assert!(!node.home().path().join(".new.before-2").exists());
 }
