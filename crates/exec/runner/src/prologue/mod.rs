@@ -28,7 +28,7 @@ use proto::job::Array;
 use proto::supervisor::Prologue;
 
 use self::named_file::NamedFile;
-use self::output_mark::OutputMark;
+use self::output_mark::{OutputMark, Place};
 use crate::mask::Masks;
 use crate::spawn::forker::Starting;
 use crate::spawn::{StdinFile, is_file_server_error};
@@ -113,10 +113,7 @@ fn prepare(words: Vec<OsString>, mut starting: Starting) -> io::Result<Command> 
     };
     let output = open(&order.output, keeps_output)?;
     let error = open(&order.error, keeps_error)?;
-    let mark = output
-        .as_ref()
-        .filter(|file| !order.checkpoint_dir.is_empty() && !file.is_shared())
-        .and_then(|file| OutputMark::resume(order.checkpoint_dir.as_ref(), file.name()));
+    let mark = resume_output(&order, &values, output.as_ref())?;
     drop(starting);
 
     let notices = order
@@ -150,6 +147,26 @@ fn prepare(words: Vec<OsString>, mut starting: Starting) -> io::Result<Command> 
         terminal::attach(&order.terminal, &mut command, order.has_shim)?;
     }
     Ok(command)
+}
+
+/// Takes the output file back to the checkpoint, unless it is a log or the task has no checkpoints.
+fn resume_output(
+    order: &Prologue,
+    values: &Placeholders<'_>,
+    output: Option<&NamedFile>,
+) -> io::Result<Option<OutputMark>> {
+    let Some(file) = output else { return Ok(None) };
+    if order.checkpoint_dir.is_empty() || file.is_shared() {
+        return Ok(None);
+    }
+
+    let name = file.name().to_owned();
+    let without_node = Placeholders { node: "", ..*values }.expand(&order.output);
+    let node = if without_node.is_ok_and(|other| other == name) { "" } else { values.node };
+    let is_temporary = std::fs::canonicalize(variable(task_variables::WORKDIR))
+        .is_ok_and(|dir| std::fs::canonicalize(&name).is_ok_and(|path| path.starts_with(dir)));
+    let place = Place { name, node: node.to_owned(), is_temporary };
+    OutputMark::resume(order.checkpoint_dir.as_ref(), place)
 }
 
 /// This program under another name. Its file may have been replaced.

@@ -1,11 +1,14 @@
 //! Where the output file of a task has ended at its checkpoint.
 //!
-//! An attempt that resumes after a loss or a failure repeats what was printed since then, so it cuts the file back
-//! first. The mark travels in the directory of the checkpoint, from which it is taken before the task starts.
+//! An attempt that resumes prints only what follows the checkpoint, so its file must first have exactly what came
+//! before. It must never go on with another file, and succeed. The mark travels in the directory of the checkpoint,
+//! from which it is taken before the task starts.
 
 use std::fs::{self, File};
-use std::io::{self, Read as _, Write as _};
-use std::os::unix::fs::{FileExt as _, MetadataExt as _, OpenOptionsExt as _, fchown};
+use std::io::{self, BufRead, BufReader, Read, Seek as _, Write as _};
+use std::os::unix::fs::{
+    FileExt as _, FileTypeExt as _, MetadataExt as _, OpenOptionsExt as _, fchown,
+};
 use std::path::{Path, PathBuf};
 
 use sha2::{Digest as _, Sha256};
@@ -13,29 +16,88 @@ use sha2::{Digest as _, Sha256};
 const NAME: &str = ".windlass-output";
 /// How much before the mark has to be unchanged.
 const TAIL_BYTES: u64 = 4096;
-const MARK_BYTES_MAX: u64 = 64;
+const NAME_BYTES_MAX: u64 = 8192;
+
+/// The output file of this attempt.
+#[derive(Default)]
+pub(super) struct Place {
+    pub(super) name: String,
+    /// Empty unless the name asks for one file on each node.
+    pub(super) node: String,
+    /// It lies in a directory that ends with the attempt, so the mark carries its content.
+    pub(super) is_temporary: bool,
+}
 
 pub(super) struct OutputMark {
     dir: PathBuf,
+    place: Place,
     output: File,
 }
 
-impl OutputMark {
-    /// Cuts the file back to the mark in `dir`, if it is still the one that was marked. Each node may have its own
-    /// file of that name, and another run may have written it anew. Returns `None` unless it is a regular file.
-    pub(super) fn resume(dir: &Path, name: &str) -> Option<OutputMark> {
-        let stored = take(&dir.join(NAME)).unwrap_or_default();
-        fs::metadata(name).ok().filter(fs::Metadata::is_file)?;
-        let output = File::options().read(true).write(true).open(name).ok()?;
-        let mark = OutputMark { dir: dir.to_owned(), output };
+/// The mark of an earlier attempt, in the order of its file. Each name there ends with a NUL byte.
+struct Stored {
+    length: u64,
+    hash: Vec<u8>,
+    node: String,
+    name: String,
+    /// Empty unless the file was temporary.
+    content: BufReader<File>,
+}
 
-        if let Some(length) = stored.first_chunk::<8>().map(|bytes| u64::from_le_bytes(*bytes))
-            && mark.at(length).is_ok_and(|found| found == stored)
-            && let Err(error) = mark.output.set_len(length)
-        {
-            eprintln!("windlass: cannot cut `{name}` back to the checkpoint: {error}");
+impl OutputMark {
+    /// Gives the file what it had at the mark in `dir`, or fails. Returns `None` unless it is a regular file.
+    pub(super) fn resume(dir: &Path, place: Place) -> io::Result<Option<OutputMark>> {
+        let stored = Stored::take(&dir.join(NAME));
+        if !fs::metadata(&place.name).is_ok_and(|meta| meta.is_file()) {
+            return Ok(None);
         }
-        Some(mark)
+        let Ok(output) = File::options().read(true).write(true).open(&place.name) else {
+            return Ok(None);
+        };
+
+        let mark = OutputMark { dir: dir.to_owned(), place, output };
+        if let Ok(stored) = stored {
+            mark.go_back_to(stored).map_err(|error| {
+                let name = &mark.place.name;
+                io::Error::other(format!("cannot continue `{name}` from the checkpoint: {error}"))
+            })?;
+        }
+        Ok(Some(mark))
+    }
+
+    fn go_back_to(&self, mut stored: Stored) -> io::Result<()> {
+        let has_content = !stored.content.fill_buf()?.is_empty();
+        let is_given_up =
+            || fs::metadata(&stored.name).is_ok_and(|meta| meta.file_type().is_char_device());
+        if !has_content && (stored.node != self.place.node || is_given_up()) {
+            return Ok(());
+        }
+        if stored.fits(&self.output) {
+            return self.output.set_len(stored.length);
+        }
+
+        if has_content {
+            self.replace_by(&mut stored.content)?;
+        } else if fs::metadata(&stored.name).is_ok_and(|meta| meta.is_file())
+            && let Ok(earlier) = File::open(&stored.name)
+            && stored.fits(&earlier)
+        {
+            // The name has the number of the run in it, and this is a rerun.
+            self.replace_by(earlier.take(stored.length))?;
+        }
+        if stored.fits(&self.output) {
+            return Ok(());
+        }
+
+        Err(io::Error::other(format!(
+            "`{}` on this node lacks the {} bytes that it had then; put that file back, link its name to /dev/null to go on without it, or start anew with a plain `windlass rerun`",
+            stored.name, stored.length
+        )))
+    }
+
+    fn replace_by(&self, mut content: impl Read) -> io::Result<()> {
+        self.output.set_len(0)?;
+        io::copy(&mut content, &mut &self.output).map(drop)
     }
 
     /// Marks the end of the complete file. A task that leaves the directory empty has its state elsewhere, and may
@@ -44,58 +106,138 @@ impl OutputMark {
         if fs::read_dir(&self.dir)?.next().is_none() {
             return Ok(());
         }
-        let mark = self.at(self.output.metadata()?.len())?;
+        let length = self.output.metadata()?.len();
+        let mut mark = length.to_le_bytes().to_vec();
+        mark.extend(hash_before(&self.output, length)?);
+        mark.extend(format!("{}\0{}\0", self.place.node, self.place.name).into_bytes());
+
         let path = self.dir.join(NAME);
         let mut file = File::create_new(&path)?;
-
         // A checkpoint has only files of the task's user, whom the prologue of a container does not run as.
         let owner = fs::metadata(&self.dir).map(|dir| dir.uid());
         let written = owner
             .and_then(|uid| fchown(&file, Some(uid), None))
             .and_then(|()| file.write_all(&mark));
-        written.inspect_err(|_| _ = fs::remove_file(&path))
-    }
+        written.inspect_err(|_| _ = fs::remove_file(&path))?;
 
-    /// The length, and a hash that identifies the file up to there. It fails if the file is shorter.
-    fn at(&self, length: u64) -> io::Result<Vec<u8>> {
-        let start = length.saturating_sub(TAIL_BYTES);
-        let mut identity = vec![0; (length - start) as usize];
-        self.output.read_exact_at(&mut identity, start)?;
-        identity.extend(self.output.metadata()?.ino().to_le_bytes());
-
-        let mut mark = length.to_le_bytes().to_vec();
-        mark.extend_from_slice(&Sha256::digest(&identity));
-        Ok(mark)
+        // If this fails the mark stays, so that the next attempt notices the gap.
+        if self.place.is_temporary {
+            let mut output = &self.output;
+            output.rewind()?;
+            io::copy(&mut output.take(length), &mut file)?;
+        }
+        Ok(())
     }
 }
 
-/// Reads and removes a mark, which the task may have replaced by anything.
-fn take(path: &Path) -> io::Result<Vec<u8>> {
-    let flags = libc::O_NOFOLLOW | libc::O_NONBLOCK;
-    let file = File::options().read(true).custom_flags(flags).open(path)?;
-    fs::remove_file(path)?;
-    let mut mark = Vec::new();
-    file.take(MARK_BYTES_MAX).read_to_end(&mut mark)?;
-    Ok(mark)
+impl Stored {
+    /// Reads and removes a mark, which the task may have replaced by anything.
+    fn take(path: &Path) -> io::Result<Stored> {
+        let flags = libc::O_NOFOLLOW | libc::O_NONBLOCK;
+        let mut content =
+            BufReader::new(File::options().read(true).custom_flags(flags).open(path)?);
+        fs::remove_file(path)?;
+
+        let mut length = [0; 8];
+        content.read_exact(&mut length)?;
+        let mut hash = [0; 32];
+        content.read_exact(&mut hash)?;
+        let node = read_name(&mut content)?;
+        let name = read_name(&mut content)?;
+        Ok(Stored { length: u64::from_le_bytes(length), hash: hash.to_vec(), node, name, content })
+    }
+
+    /// Whether this file has what the marked one had.
+    fn fits(&self, file: &File) -> bool {
+        hash_before(file, self.length).is_ok_and(|hash| hash == self.hash)
+    }
+}
+
+fn read_name(from: impl BufRead) -> io::Result<String> {
+    let mut name = Vec::new();
+    from.take(NAME_BYTES_MAX).read_until(0, &mut name)?;
+    name.pop();
+    String::from_utf8(name).map_err(io::Error::other)
+}
+
+/// A hash that identifies a file up to this length. It fails if the file is shorter.
+fn hash_before(file: &File, length: u64) -> io::Result<Vec<u8>> {
+    let start = length.saturating_sub(TAIL_BYTES);
+    let mut tail = vec![0; (length - start) as usize];
+    file.read_exact_at(&mut tail, start)?;
+    Ok(Sha256::digest(&tail).to_vec())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    #[test]
-    fn only_the_file_that_was_marked_is_cut_back() {
-        for (later, expected) in [("1\n2\n3\n", "1\n2\n"), ("other rows", "other rows"), ("1", "1")]
-        {
-            let dir = tempfile::tempdir().unwrap();
-            let name = dir.path().join("out").display().to_string();
-            fs::write(&name, "1\n2\n").unwrap();
-            OutputMark::resume(dir.path(), &name).unwrap().leave().unwrap();
+    const ROWS: &str = "1\n2\n";
 
-            fs::write(&name, later).unwrap();
-            OutputMark::resume(dir.path(), &name).unwrap();
-            assert_eq!(fs::read_to_string(&name).unwrap(), expected);
-            assert!(!dir.path().join(NAME).exists());
+    fn place(dir: &Path, name: &str) -> Place {
+        Place { name: dir.join(name).display().to_string(), ..Place::default() }
+    }
+
+    /// Leaves a mark after `ROWS`.
+    fn mark(dir: &Path, place: Place) {
+        fs::write(&place.name, ROWS).unwrap();
+        OutputMark::resume(dir, place).unwrap().unwrap().leave().unwrap();
+    }
+
+    /// Whether an attempt that finds this content in its file may go on, and what the file has then.
+    fn resume(dir: &Path, place: Place, found: &str) -> (bool, String) {
+        let name = place.name.clone();
+        fs::write(&name, found).unwrap();
+        let goes_on = OutputMark::resume(dir, place).is_ok();
+        assert!(!dir.join(NAME).exists());
+        (goes_on, fs::read_to_string(name).unwrap())
+    }
+
+    #[test]
+    fn only_the_file_that_was_marked_is_continued() {
+        let dir = tempfile::tempdir().unwrap();
+        let dir = dir.path();
+        mark(dir, place(dir, "out"));
+        assert_eq!(resume(dir, place(dir, "out"), "1\n2\n3\n"), (true, ROWS.to_owned()));
+        for other in ["other rows", "1", ""] {
+            mark(dir, place(dir, "out"));
+            assert_eq!(resume(dir, place(dir, "out"), other), (false, other.to_owned()));
         }
+    }
+
+    #[test]
+    fn a_file_with_a_new_name_begins_with_the_marked_part() {
+        let dir = tempfile::tempdir().unwrap();
+        let dir = dir.path();
+        let old = dir.join("old");
+        mark(dir, place(dir, "old"));
+        fs::write(&old, "1\n2\n3\n").unwrap();
+        assert_eq!(resume(dir, place(dir, "new"), "stale"), (true, ROWS.to_owned()));
+
+        mark(dir, place(dir, "old"));
+        fs::remove_file(&old).unwrap();
+        assert_eq!(resume(dir, place(dir, "new"), ""), (false, String::new()));
+
+        mark(dir, place(dir, "old"));
+        fs::remove_file(&old).unwrap();
+        std::os::unix::fs::symlink("/dev/null", &old).unwrap();
+        assert_eq!(resume(dir, place(dir, "new"), ""), (true, String::new()));
+    }
+
+    #[test]
+    fn a_temporary_file_travels_with_the_mark() {
+        let dir = tempfile::tempdir().unwrap();
+        let dir = dir.path();
+        mark(dir, Place { is_temporary: true, ..place(dir, "out") });
+        assert_eq!(resume(dir, place(dir, "out"), ""), (true, ROWS.to_owned()));
+    }
+
+    #[test]
+    fn a_file_for_each_node_has_only_what_was_written_there() {
+        let dir = tempfile::tempdir().unwrap();
+        let dir = dir.path();
+        let on = |node: &str| Place { node: node.to_owned(), ..place(dir, node) };
+        mark(dir, on("a"));
+        assert_eq!(resume(dir, on("b"), "0\n"), (true, "0\n".to_owned()));
     }
 }
