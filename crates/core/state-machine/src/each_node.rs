@@ -98,6 +98,14 @@ impl Run {
         let kept = task_run.retry_state.values().filter(|retry| retry.keeps_slot()).count();
         left.saturating_sub(kept as u64)
     }
+
+    /// Whether all elements of a task are skipped, except for `absent` ones that have not ended. To skip those too
+    /// would make a success of work that no node has done.
+    fn runs_nowhere_without(&self, task: TaskPosition, absent: u64) -> bool {
+        let task_run = &self.tasks[task as usize];
+        task_run.unfinished() == absent
+            && task_run.ended.keys().all(|state| *state == TaskState::Skipped)
+    }
 }
 
 /// Why an element cannot run on its node, however long it waits for room; it continues "node NAME".
@@ -300,6 +308,9 @@ fn end_absent(
     elements: Vec<Absent>,
     when: &str,
 ) {
+    let runs_nowhere = context.level >= level::SAFE_DEFAULTS
+        && state.run(id).is_some_and(|run| run.runs_nowhere_without(task, elements.len() as u64));
+
     for Absent { ordinal, why, .. } in elements {
         let Some(run) = state.run_mut(id) else { return };
         if !run.tasks[task as usize].queued.contains(ordinal) {
@@ -310,11 +321,15 @@ fn end_absent(
         // If the element has gone wrong on its node, its command may be why the node is unreachable.
         let has_failed = context.level >= level::BOUND_ELEMENTS && run.keeps_slot(task, ordinal);
         let each = run.spec.tasks[task as usize].each_node.as_ref();
-        let is_allowed = !has_failed && each.is_some_and(|each| each.allow_absent);
+        let may_skip = !has_failed && each.is_some_and(|each| each.allow_absent);
+        let is_allowed = may_skip && !runs_nowhere;
         run.tasks[task as usize].uncounted_failed += u64::from(!is_allowed && !has_failed);
 
         let end = if is_allowed { TaskState::Skipped } else { TaskState::Dead };
-        let why = format!("{why} {when}");
+        let mut why = format!("{why} {when}");
+        if may_skip && runs_nowhere {
+            why.push_str(", and no other node is left to run the task");
+        }
         let termination = Termination {
             run: id,
             task,

@@ -4,6 +4,7 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod absent;
 mod access;
 mod allocation;
 mod checkpoints;

@@ -135,7 +135,10 @@ async fn read_output(
 
 fn judge(element: &ElementStatus, has_output: bool) -> Option<Finding> {
     let has_succeeded = element.state == TaskState::Succeeded;
-    if element.state == TaskState::Skipped || has_succeeded && has_output {
+    // If all nodes are absent, their elements are dead instead of skipped.
+    let is_absent = element.state == TaskState::Skipped
+        || element.state == TaskState::Dead && element.attempts.is_empty();
+    if is_absent || has_succeeded && has_output {
         return None;
     }
 
@@ -164,6 +167,7 @@ mod tests {
         };
         assert_eq!(blamed(TaskState::Succeeded, true), None);
         assert_eq!(blamed(TaskState::Skipped, false), None);
+        assert_eq!(blamed(TaskState::Dead, false), None);
         for state in [TaskState::Succeeded, TaskState::Failed, TaskState::Queued] {
             assert_eq!(blamed(state, false).as_deref(), Some("b"));
         }
