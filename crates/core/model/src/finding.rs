@@ -66,7 +66,7 @@ named_enum! {
         SecretsUnreadable = "secrets_unreadable",
         /// Registered jobs are pinned to a node that is not in the cluster.
         JobsOrphaned = "jobs_orphaned",
-        /// A run has waited for an hour, and no node can take it, or it exceeds its owner's quota.
+        /// A run has waited for an hour, and no node can take it, it exceeds its owner's quota, or a hung run is ahead.
         RunsStranded = "runs_stranded",
         /// The latest deliveries to a webhook have started no run.
         WebhookRefusing = "webhook_refusing",

@@ -17,6 +17,7 @@ mod find;
 mod graph;
 mod heard;
 mod history_reader;
+mod hung;
 mod inherited;
 mod item;
 pub mod jobs;

@@ -18,17 +18,22 @@ pub enum Lack {
     Nodes,
     /// The owner's quota would not allow a task, even if nothing else of theirs ran.
     Quota,
+    /// A webhook or a watch has started it, and this run, which seems to hang, has its turn or its lock.
+    Turn(RunId),
 }
 
 /// Runs with a task that was ready by `by_ms`, and that no end of other work would let start. A node that still took
 /// work after `by_ms` is expected back, so that its reboot strands no run that has long waited for room.
+///
+/// Triggered runs that wait behind a hung one are among them too.
 pub fn runs(state: &State, by_ms: u64) -> BTreeMap<RunId, Lack> {
     let is_overdue = |&&(id, task): &&(RunId, model::TaskPosition)| {
         let ready_ms = state.run(id).and_then(|run| run.ready_ms(task));
         ready_ms.is_some_and(|ready_ms| ready_ms <= by_ms)
     };
 
-    let mut runs = BTreeMap::new();
+    let behind = crate::hung::runs_behind(state, by_ms).into_iter();
+    let mut runs = BTreeMap::from_iter(behind.map(|(id, hung)| (id, Lack::Turn(hung))));
     for (shape, tasks) in state.queue().shapes() {
         let Some(lack) = lack_of(state, shape, by_ms) else { continue };
         let oldest = tasks.by_age().keys().take(TASKS_PER_SHAPE_MAX);

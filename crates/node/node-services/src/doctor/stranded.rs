@@ -21,10 +21,16 @@ pub(super) fn check(evidence: &Evidence, found: &mut Findings) {
     };
 
     let (cause, repair) = match lack {
-        Lack::Nodes => ("no node can take it", "resume or add a node that suits it, or cancel it"),
+        Lack::Nodes => {
+            ("no node can take it".to_owned(), "resume or add a node that suits it, or cancel it")
+        }
         Lack::Quota => (
-            "needs more than its owner's quota allows",
+            "needs more than its owner's quota allows".to_owned(),
             "raise that quota with `quota set`, or cancel the run",
+        ),
+        Lack::Turn(hung) => (
+            format!("run {hung}, which is ahead of it, has no timeout and does not end"),
+            "cancel the run ahead if it hangs, and give its job a `timeout`",
         ),
     };
     let others = if runs.len() > 1 { "; later runs wait too" } else { "" };

@@ -11,7 +11,7 @@ use proto::api::Diagnosis;
 use proto::job::Forwarding;
 use proto::peer::{FailedCall, Vitals};
 use proto::record::{
-    Batch, Command, CreateCluster, CreateToken, DrainNode, EndWebhook, FailWebhook, Header,
+    self, Batch, Command, CreateCluster, CreateToken, DrainNode, EndWebhook, FailWebhook, Header,
     RegisterNode, SetReceiver, TestAlert, Token, command::Kind,
 };
 use query::{Heard, View};
@@ -182,7 +182,7 @@ fn submit_to_b(actor: &str) -> Kind {
     let (owner, actor) = ("ann".to_owned(), actor.to_owned());
     let job = model::JobSpec { owner, actor, tasks: vec![task], ..Default::default() };
     let job = proto::encode_job(&job);
-    Kind::SubmitJob(proto::record::SubmitJob { job, ..Default::default() })
+    Kind::SubmitJob(record::SubmitJob { job, ..Default::default() })
 }
 
 fn drain_b() -> Kind {
@@ -191,7 +191,7 @@ fn drain_b() -> Kind {
 
 fn limit_cpus(cpu_milli: u64) -> Kind {
     let quota = Some(model::Quota { cpu_milli: Some(cpu_milli), ..Default::default() }.into());
-    let set = proto::record::SetQuota { owner: "ann".into(), quota, ..Default::default() };
+    let set = record::SetQuota { owner: "ann".into(), quota, ..Default::default() };
     Kind::SetQuota(set.into())
 }
 
@@ -234,6 +234,74 @@ fn a_run_is_stranded_by_a_long_drain_or_a_lowered_quota_and_not_by_a_reboot() {
             None => assert!(found.is_ok(), "{found:?}"),
         }
     }
+}
+
+/// Applies the job `deploy`, with a webhook.
+fn apply_deploy(in_order: bool, change: fn(&mut model::JobSpec)) -> Kind {
+    let mut task = model::TaskSpec::new(vec!["true".to_owned()]);
+    task.resources = Resources { cpu_milli: 1000, memory_bytes: 0 };
+    let (name, namespace, owner) = ("deploy".into(), "default".into(), "ann".into());
+    let mut job =
+        model::JobSpec { name, namespace, owner, tasks: vec![task], ..Default::default() };
+    change(&mut job);
+
+    let mut definition = model::JobDefinition::new(job);
+    let webhook = model::definition::IncomingWebhook { in_order, ..Default::default() };
+    definition.webhook = Some(Box::new(webhook));
+    let definition = proto::encode_definition(&definition);
+    let jobs = vec![record::JobToApply { definition, digest: vec![0; 16], if_version: None }];
+    Kind::ApplyJobs(record::ApplyJobs { jobs, ..Default::default() })
+}
+
+fn deliver(key: u8) -> Kind {
+    let event = Some(proto::job::TriggerEvent::default());
+    let delivery = record::Delivery { version: 1, key: vec![key; 16], event, ..Default::default() };
+    let kind = Some(record::change_triggers::Kind::Delivery(delivery));
+    let change = record::ChangeTriggers { job: "deploy".to_owned(), kind, offset_s: 0 };
+    Kind::ChangeTriggers(Box::new(change))
+}
+
+/// Whether runs are stranded if the first was placed, and later ones were delivered, so many minutes ago.
+fn is_stranded(job: Kind, placed: u64, delivered: &[u64]) -> bool {
+    let mut evidence = healthy();
+    let view = Arc::make_mut(&mut evidence.view);
+    apply(view, 1, job);
+    apply(view, 1, deliver(0));
+
+    let ordinals = vec![record::Range { first: 0, last: 0 }];
+    let picks = vec![record::Pick { run: 1, ordinals, ..Default::default() }];
+    let epoch = view.state.node(id('b')).unwrap().epoch;
+    let place = Kind::Place(record::Place { node_id: id('b').to_bytes(), epoch, picks });
+    let deliveries = delivered.iter().zip(1..).map(|(minutes, key)| (*minutes, deliver(key)));
+    for (minutes, kind) in [(placed, place)].into_iter().chain(deliveries) {
+        apply_at(view, 1, (NOW_S - minutes * 60) * 1000, kind);
+    }
+    assert_eq!(view.state.node(id('b')).unwrap().assigned.len(), 1);
+
+    let troubles = examine(&evidence).into_troubles(&evidence);
+    troubles[&(Trouble::RunsStranded, "cluster".to_owned())].is_err()
+}
+
+#[test]
+fn triggered_runs_are_stranded_by_a_hung_run_and_not_by_a_backlog() {
+    let ordered = || apply_deploy(true, |_| {});
+    assert!(is_stranded(ordered(), 90, &[80, 61]));
+    assert!(!is_stranded(ordered(), 90, &[80, 59]));
+    assert!(!is_stranded(ordered(), 23 * 60, &[23 * 60; 5]));
+    assert!(is_stranded(ordered(), 24 * 60, &[24 * 60]));
+
+    let limited = apply_deploy(true, |job| job.tasks[0].timeout_ms = 7_200_000);
+    assert!(!is_stranded(limited, 90, &[80, 61]));
+    assert!(!is_stranded(apply_deploy(false, |_| {}), 90, &[80, 61]));
+}
+
+#[test]
+fn triggered_runs_are_stranded_by_a_hung_run_with_their_lock() {
+    fn lock() -> model::Counted {
+        [("db".to_owned(), 1)].into_iter().collect()
+    }
+    assert!(is_stranded(apply_deploy(false, |job| job.hold_locks(&lock())), 90, &[80, 61]));
+    assert!(is_stranded(apply_deploy(false, |job| job.tasks[0].locks = lock()), 90, &[80, 61]));
 }
 
 #[test]
@@ -443,7 +511,7 @@ fn a_control_node_from_before_a_restore_is_to_be_replaced_and_not_started() {
     let mut evidence = healthy();
     let view = Arc::make_mut(&mut evidence.view);
     let recover =
-        proto::record::Recover { incarnation: 2, how: "restore".to_owned(), ..Default::default() };
+        record::Recover { incarnation: 2, how: "restore".to_owned(), ..Default::default() };
     apply(view, 1, Kind::Recover(recover));
     view.connections.remove(&id('b'));
 

@@ -17,7 +17,7 @@ named_enum! {
         ForwardingBehind = "forwarding_behind",
         /// The clocks of the voters disagree with each other, or with the cluster's time.
         ClockWrong = "clock_wrong",
-        /// No node can take a run, or it exceeds its owner's quota.
+        /// No node can take a run, it exceeds its owner's quota, or a hung run is ahead of it.
         RunsStranded = "runs_stranded",
     }
 }
