@@ -118,7 +118,7 @@ impl<'a> Clients<'a> {
         }
 
         let plan = |states: &[TaskState]| {
-            query::rerun::plan(cluster.history.clone(), &resolved, states, latest.clone())
+            query::rerun::plan(&cluster.history, &resolved, states, latest.clone())
                 .map_err(|refused| format!("refused rerun: of run {id}: {refused:?}"))
         };
         let failed = [TaskState::Failed, TaskState::TimedOut, TaskState::Dead, TaskState::Lost];

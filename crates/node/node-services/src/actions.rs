@@ -60,7 +60,7 @@ impl RunControl<'_> {
 
         let history = self.history.unlimited();
         let plan = tokio::task::spawn_blocking(move || {
-            let plan = query::rerun::plan(history, &resolved, &states, other)?;
+            let plan = query::rerun::plan(&history, &resolved, &states, other)?;
             Ok::<_, Refused>(plan.map(|plan| repeated(&plan, &resolved)))
         });
         let rerun = plan.await.map_err(|error| Refused::failed(error.to_string()))??;

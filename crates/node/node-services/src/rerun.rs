@@ -8,10 +8,10 @@
 use std::collections::BTreeSet;
 
 use history::History;
-use model::{JobId, JobSpec, Refused, Source, TaskSpec, TaskState, Upload};
+use model::{After, JobId, JobSpec, Refused, Source, TaskSpec, TaskState, Upload};
 use node_cluster::read::StateReader;
 use query::rerun::Plan;
-use query::{HistoryReader, View, ticks};
+use query::{HistoryReader, Resolved, View, ticks};
 
 use super::files::FileService;
 use super::rerun_chains;
@@ -99,13 +99,15 @@ impl Reruns<'_> {
         }
         let new_job: &JobSpec = job.as_ref().unwrap_or(&resolved.spec);
         let unstarted = rerun_chains::warnings(&view, &resolved.spec, new_job);
-        let plan = move || query::rerun::plan(history, &resolved, &chosen, job);
+        let old = resolved.clone();
+        let plan = move || query::rerun::plan(&history, &resolved, &chosen, job);
         let read = tokio::task::spawn_blocking(plan);
         let plan = read.await.map_err(|error| Refused::failed(error.to_string()))??;
         let mut plan = plan.ok_or_else(|| nothing_to_repeat(id, states))?;
         check_chain(&plan, older.len())?;
         system::blocking::in_place(|| plan.check_later_runs(&view, &self.history.unlimited()))?;
         FileService(self.submissions.files.clone()).refuse_hidden_uploads(&plan, &uploads).await?;
+        plan.spec.graph.after = self.dependencies(&view, &old, &plan, key)?;
 
         let tasks = plan.spec.tasks.iter_mut().zip(&plan.rerun.tasks);
         let mut has_old_files = false;
@@ -141,6 +143,22 @@ impl Reruns<'_> {
             ));
         }
         Ok(submitted)
+    }
+
+    /// The runs that a rerun waits for. A repeated request is not refused for what has become of them since.
+    fn dependencies(
+        &self,
+        view: &View,
+        old: &Resolved,
+        plan: &Plan,
+        key: &str,
+    ) -> Result<Vec<After>, Refused> {
+        let history = self.history.unlimited();
+        let found = system::blocking::in_place(|| query::rerun_after(view, &history, old, plan));
+        if found.is_err() && view.state.run_by_idempotency_key(&old.spec.owner, key).is_some() {
+            return Ok(old.spec.graph.after.clone());
+        }
+        found
     }
 }
 

@@ -67,7 +67,7 @@ pub fn broken_after(
 }
 
 /// An awaited run, and how its elements have ended so far if it is an array.
-fn look_up(
+pub(crate) fn look_up(
     view: &View,
     history: &History,
     after: &After,

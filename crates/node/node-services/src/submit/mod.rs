@@ -244,8 +244,10 @@ impl Submissions<'_> {
             Vec::new()
         } else if let Some(request) = request {
             payload::hash(request, None, keys)
+        } else if rerun.is_some() {
+            payload::hash(&payload::of_rerun(&spec, &job), rerun.as_ref(), keys)
         } else {
-            payload::hash(&payload::of(&spec, &job), rerun.as_ref(), keys)
+            payload::hash(&payload::of(&spec, &job), None, keys)
         };
 
         // The job is completed after it is hashed, so that a repeated request has the same hash even

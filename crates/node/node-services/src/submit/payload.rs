@@ -23,6 +23,16 @@ pub(super) fn of(spec: &JobSpec, encoded: &Bytes) -> Bytes {
     }
 }
 
+/// The same for the job of a rerun. The runs that it waits for are left out, since a retry may find others.
+pub(super) fn of_rerun(spec: &JobSpec, encoded: &Bytes) -> Bytes {
+    if spec.graph.after.is_empty() {
+        return of(spec, encoded);
+    }
+    let mut alone = spec.clone();
+    alone.graph.after.clear();
+    of(&alone, &proto::encode_job(&alone))
+}
+
 /// Hashes an encoded job, or a partial rerun of one. If the job has secrets in plain text, the hash has to
 /// depend on `keys`: a hash without them would let an attacker verify guesses.
 pub(super) fn hash(job: &[u8], rerun: Option<&Rerun>, keys: Option<&Secrets>) -> Vec<u8> {
@@ -45,6 +55,19 @@ mod tests {
 
     fn hash_of(spec: &JobSpec, rerun: Option<&Rerun>) -> String {
         hex::encode(hash(&proto::encode_job(spec), rerun, None))
+    }
+
+    #[test]
+    fn the_hash_of_a_rerun_ignores_what_it_waits_for() {
+        let hashed = |spec: &JobSpec| of_rerun(spec, &proto::encode_job(spec));
+        let mut waiting = full();
+        waiting.graph.after.push(model::After {
+            run: model::RunId(1),
+            rule: model::Rule::AllDone,
+            or_start: false,
+            awaited: model::Awaited::Run,
+        });
+        assert_eq!(hashed(&waiting), hashed(&full()));
     }
 
     /// A job with a non-default value in every field of the first release. Later fields have their

@@ -8,8 +8,6 @@ mod overtaken;
 mod params;
 mod past;
 
-use std::sync::Arc;
-
 pub use changed::is_removed;
 use history::History;
 use model::{ItemList, JobGraph, JobSpec, RangeSet, Refused, TaskPosition, TaskState, Topology};
@@ -35,12 +33,12 @@ pub struct Plan {
 /// Plans a rerun, with another job if one is given; `None` if no selected element ended in one of
 /// `states`. It reads history, which may take long.
 pub fn plan(
-    history: Arc<History>,
+    history: &History,
     resolved: &Resolved,
     states: &[TaskState],
     other: Option<JobSpec>,
 ) -> Result<Option<Plan>, Refused> {
-    let past = &Past::new(&history);
+    let past = &Past::new(history);
     let tasks = 0..resolved.spec.tasks.len() as TaskPosition;
     let mut ends =
         tasks.map(|task| past.final_states(resolved, task)).collect::<Result<Vec<_>, _>>()?;
@@ -69,7 +67,7 @@ pub fn plan(
         task.has_default_timeout = false;
     }
 
-    // A person asks for the rerun now, so it waits for no other run and has no parent.
+    // A person asks for the rerun now, so it has no parent. `rerun_after` finds the runs that it waits for.
     spec.graph = JobGraph {
         after: Vec::new(),
         parent: None,

@@ -69,7 +69,7 @@ pub(super) fn array(ArraySpec { first, last, step, .. }: ArraySpec) -> proto::jo
 }
 
 /// Without the details of a job there may be no name, and an empty cell would shift the columns for `awk`.
-fn name(spec: &JobSpec) -> &str {
+pub(crate) fn name(spec: &JobSpec) -> &str {
     let title = spec.label(model::job::TITLE);
     let program = || spec.tasks[0].command.first()?.rsplit('/').next();
     title

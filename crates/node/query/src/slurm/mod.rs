@@ -21,6 +21,7 @@ use crate::status::ElementStatus;
 use crate::view::View;
 use crate::{Outline, sight_of};
 use attempts::fill;
+pub(crate) use job::name;
 
 /// A page ends after the run or the part of an array that has brought it to this many elements.
 const PAGE_ELEMENTS: usize = 1_000;

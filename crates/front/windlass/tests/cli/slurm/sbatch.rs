@@ -135,6 +135,17 @@ fn jobs_wait_for_others_and_end_when_those_can_no_longer_let_them_start() {
 }
 
 #[test]
+fn the_rerun_of_a_singleton_waits_for_the_jobs_of_its_name() {
+    let site = Site::new();
+    site.out("sbatch -W -J one -d singleton --wrap true");
+    site.out("sbatch -H -J one --wrap true");
+    done(line(&site, "rerun 1"));
+    site.until("squeue -h -j 3 -o %r", "Dependency\n");
+    site.out("scancel 2");
+    done(line(&site, "wait 3"));
+}
+
+#[test]
 fn partitions_are_labels_of_nodes_and_any_is_accepted_while_there_are_none() {
     assert_eq!(
         Site::new().out("sbatch -W -Q -p elsewhere --wrap true; sinfo -o %P"),

@@ -1,0 +1,276 @@
+//! Works out which runs a rerun waits for.
+//!
+//! A dependency that the old run had met stays met. Any other is kept, and follows the awaited run to its latest
+//! rerun. A rerun must never start on the input that the old run was still waiting for.
+
+use std::collections::BTreeSet;
+
+use history::{History, RunHead};
+use model::job::limits::AFTER_MAX;
+use model::{
+    After, Awaited, Hinted, JobSpec, ParentEnd, RangeSet, Refused, Rule, RunId, TaskState,
+};
+
+use crate::after::{end_for_followers, look_up};
+use crate::rerun::Plan;
+use crate::resolve::{Resolved, ended_run};
+use crate::view::View;
+
+/// The final states that an element can reach while it waits for another run.
+const NOT_RUN: [TaskState; 3] =
+    [TaskState::Skipped, TaskState::UpstreamFailed, TaskState::Canceled];
+
+/// The dependencies of the rerun of `old`. Refuses one that could never start. It reads history, which may take long.
+pub fn rerun_after(
+    view: &View,
+    history: &History,
+    old: &Resolved,
+    plan: &Plan,
+) -> Result<Vec<After>, Refused> {
+    let Some(head) = &old.ended else { return Ok(Vec::new()) };
+
+    let mut kept = Vec::new();
+    for after in &old.spec.graph.after {
+        if was_met(view, history, after, &old.spec, head)? {
+            continue;
+        }
+        let after = After { run: latest_rerun(view, history, after.run), ..*after };
+        let has_ended = !view.state.runs().contains(after.run);
+        if has_ended && after.rule == Rule::AllDone {
+            continue;
+        }
+        check_can_start(view, history, &after, plan)?;
+        kept.push(after);
+    }
+
+    if is_singleton(&plan.spec) {
+        add_namesakes(view, &plan.spec, &mut kept);
+    }
+
+    // Two awaited runs may have the same latest rerun. The rule that asks for more counts.
+    kept.sort_by_key(|one| (one.run, one.awaited, one.rule == Rule::AllDone, one.or_start));
+    kept.dedup_by(|next, first| {
+        (next.run, next.awaited) == (first.run, first.awaited)
+            && (next.rule == first.rule || next.rule == Rule::AllDone)
+    });
+    Ok(kept)
+}
+
+/// Whether a dependency was met for all elements of a run when that ended. Its rerun may leave some to a later one.
+fn was_met(
+    view: &View,
+    history: &History,
+    after: &After,
+    job: &JobSpec,
+    head: &RunHead,
+) -> Result<bool, Refused> {
+    // The run's own record is asked first, since the awaited run may have expired.
+    let main = head.profile.counts.iter().take(job.main_tasks());
+    let mut have_run = main.flatten().map(|(state, _)| !NOT_RUN.contains(state));
+    let has_passed = if after.awaited == Awaited::SameIndex {
+        have_run.all(|has_run| has_run)
+    } else {
+        job.main_tasks() == job.tasks.len() || have_run.any(|has_run| has_run)
+    };
+    if head.started_us > 0 && has_passed {
+        return Ok(true);
+    }
+
+    let Some(awaited) = ended_run(history, after.run)? else { return Ok(false) };
+    Ok(awaited.ended_ms <= head.ended_ms && never_starting(view, history, after, job)?.is_empty())
+}
+
+/// The latest of the runs that repeat this one or its reruns; the run itself if there is none.
+fn latest_rerun(view: &View, history: &History, run: RunId) -> RunId {
+    let active = Vec::from_iter(view.state.runs().reruns());
+    let mut latest = run;
+    let mut unvisited = BTreeSet::from([run]);
+    // A rerun has a higher number than its source, so the last one visited is the latest.
+    while let Some(next) = unvisited.pop_first() {
+        latest = next;
+        unvisited.extend(active.iter().filter(|(_, of)| *of == next).map(|(rerun, _)| *rerun));
+        unvisited.extend(history.reruns(next).map(|head| head.run));
+    }
+    latest
+}
+
+/// Refuses a rerun of which a dependency lets nothing start.
+fn check_can_start(
+    view: &View,
+    history: &History,
+    after: &After,
+    plan: &Plan,
+) -> Result<(), Refused> {
+    let run = after.run;
+    if !view.state.runs().contains(run) && ended_run(history, run)?.is_none() {
+        return Err(Refused::Conflict(Hinted::new(
+            format!("the rerun would wait for run {run}, which is no longer in history"),
+            "submit the job again without that dependency",
+        )));
+    }
+
+    let never = never_starting(view, history, after, &plan.spec)?;
+    let mut repeated = proto::element_ranges(&plan.rerun.tasks[0].ordinals);
+    if never.is_empty() || !repeated.all(|range| never.contains_range(range)) {
+        return Ok(());
+    }
+
+    let needs_success = !after.is_broken_by(ParentEnd::Succeeded);
+    let (outcome, hint) = if needs_success {
+        let first = format!("rerun that first, as with `windlass rerun --failed {run}`");
+        ("has not succeeded", format!("{first}, or submit the job again without the dependency"))
+    } else {
+        ("has not failed", "submit the job again without the dependency".to_owned())
+    };
+    let message = format!("the rerun would wait for {}, which {outcome}", after.describe());
+    Err(Refused::Conflict(Hinted::new(message, hint)))
+}
+
+/// The elements of the job's first task for which a dependency can no longer be met.
+fn never_starting(
+    view: &View,
+    history: &History,
+    after: &After,
+    job: &JobSpec,
+) -> Result<RangeSet, Refused> {
+    let ended = ended_run(history, after.run)?;
+    let is_broken = ended.is_some_and(|head| after.is_broken_by(end_for_followers(&head)));
+    if !after.is_element_wise() {
+        return Ok(if is_broken { job.tasks[0].ordinals(None) } else { RangeSet::new() });
+    }
+
+    let (other, states) = look_up(view, history, after)?;
+    let mut never = if is_broken { after.unpaired(job, &other.spec) } else { RangeSet::new() };
+    for (state, ordinals) in states.iter() {
+        if after.is_broken_by(ParentEnd::of_element(state)) {
+            let followers = after.followers(job, &other.spec, ordinals);
+            followers.ranges().for_each(|range| never.insert_range(range));
+        }
+    }
+    Ok(never)
+}
+
+/// Whether a job has `sbatch --dependency singleton`. Its `after` has only the runs that this stood for back then.
+fn is_singleton(job: &JobSpec) -> bool {
+    let tasks = job.tasks.iter().filter(|task| task.process.slurm.is_some());
+    tasks.flat_map(|task| &task.env).any(|(name, list)| {
+        name == "SLURM_JOB_DEPENDENCY" && list.split(',').any(|one| one == "singleton")
+    })
+}
+
+/// Adds the owner's unfinished runs of the same name. The latest come first, since they wait for the others.
+fn add_namesakes(view: &View, job: &JobSpec, all: &mut Vec<After>) {
+    let name = crate::slurm::name(job);
+    let runs = view.state.runs().before(RunId::MAX);
+    let namesakes = runs
+        .filter(|(_, run)| run.spec.owner == job.owner && crate::slurm::name(&run.spec) == name);
+    let end_of = |run| After { run, rule: Rule::AllDone, or_start: false, awaited: Awaited::Run };
+    let ends = Vec::from_iter(namesakes.map(|(run, _)| end_of(run)));
+
+    all.retain(|after| !ends.contains(after));
+    let room = AFTER_MAX.saturating_sub(all.len());
+    all.extend(ends.into_iter().take(room));
+}
+
+#[cfg(test)]
+mod tests {
+    use model::{ArraySpec, TaskSpec};
+    use proto::record::command::Kind;
+    use proto::record::{Cancel, EndedRun, Range, SubmitJob};
+
+    use super::*;
+    use crate::resolve::resolve;
+    use crate::tests::World;
+
+    /// A world in which run 2 waits for run 1. Both are arrays of two elements.
+    fn waiting(awaited: Awaited) -> World {
+        let mut task = TaskSpec::new(vec!["true".into()]);
+        task.array = ArraySpec::parse("1-2").ok();
+        let mut job = JobSpec { owner: "ann".into(), tasks: vec![task], ..JobSpec::default() };
+        let mut world = World::new();
+        world.submit(&job);
+        job.graph.after =
+            vec![After { run: RunId(1), rule: Rule::AllSuccess, or_start: false, awaited }];
+        world.submit(&job);
+        world
+    }
+
+    fn finish(world: &mut World, run: u64, ordinal: u32, code: i32) {
+        world.place(run, ordinal, ordinal);
+        world.end(run, ordinal, code);
+    }
+
+    /// Reruns the failures of a run, and returns the runs that the rerun waits for.
+    fn rerun(world: &mut World, id: &str) -> Result<Vec<u64>, String> {
+        let view = world.view();
+        let history = &world.history;
+        let old = resolve(&view, history, id).unwrap();
+        let plan = crate::rerun::plan(history, &old, TaskState::UNSUCCESSFUL, None);
+        let mut plan = plan.unwrap().unwrap();
+        let after = rerun_after(&view, history, &old, &plan).map_err(|why| why.to_string())?;
+
+        let runs = Vec::from_iter(after.iter().map(|one| one.run.0));
+        let heads = after.iter().filter_map(|one| ended_run(history, one.run).unwrap());
+        let ended =
+            Vec::from_iter(heads.map(|head| EndedRun {
+                run: head.run.0,
+                end: end_for_followers(&head).to_string(),
+            }));
+        plan.spec.graph.after = after;
+        let submit = SubmitJob {
+            job: proto::encode_job(&plan.spec),
+            after: ended,
+            broken_after: crate::broken_after(&view, history, &plan.spec).unwrap(),
+            rerun: Some(plan.rerun),
+            ..SubmitJob::default()
+        };
+        world.apply(Kind::SubmitJob(submit));
+        Ok(runs)
+    }
+
+    #[test]
+    fn an_unmet_dependency_follows_the_latest_rerun() {
+        let mut world = waiting(Awaited::Run);
+        finish(&mut world, 1, 0, 0);
+        finish(&mut world, 1, 1, 1);
+        assert!(rerun(&mut world, "2").unwrap_err().contains("run 1, which has not succeeded"));
+
+        rerun(&mut world, "1").unwrap();
+        finish(&mut world, 3, 1, 1);
+        assert!(rerun(&mut world, "2").unwrap_err().contains("run 3, which has not succeeded"));
+
+        rerun(&mut world, "3").unwrap();
+        assert_eq!(rerun(&mut world, "2").unwrap(), [4]);
+    }
+
+    #[test]
+    fn the_rerun_of_a_canceled_run_goes_on_waiting() {
+        let mut world = waiting(Awaited::Run);
+        let ordinals = vec![Range { first: 0, last: 1 }];
+        world.apply(Kind::Cancel(Cancel { run: 2, ordinals, ..Cancel::default() }));
+        assert_eq!(rerun(&mut world, "2").unwrap(), [1]);
+    }
+
+    #[test]
+    fn a_met_dependency_stays_met() {
+        let mut world = waiting(Awaited::Run);
+        for (run, ordinal, code) in [(1, 0, 0), (1, 1, 0), (2, 0, 0), (2, 1, 1)] {
+            finish(&mut world, run, ordinal, code);
+        }
+        assert_eq!(rerun(&mut world, "2").unwrap(), Vec::<u64>::new());
+    }
+
+    #[test]
+    fn a_dependency_is_kept_for_the_elements_that_a_rerun_leaves_out() {
+        let mut world = waiting(Awaited::SameIndex);
+        for (run, ordinal, code) in [(1, 0, 0), (1, 1, 1), (2, 0, 1)] {
+            finish(&mut world, run, ordinal, code);
+        }
+        assert_eq!(rerun(&mut world, "2[1]").unwrap(), [1]);
+        finish(&mut world, 3, 0, 0);
+        assert!(rerun(&mut world, "3").unwrap_err().contains("its element of run 1"));
+
+        rerun(&mut world, "1").unwrap();
+        assert_eq!(rerun(&mut world, "3").unwrap(), [4]);
+    }
+}
