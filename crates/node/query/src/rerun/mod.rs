@@ -1,6 +1,7 @@
 //! Works out for each task what a rerun repeats and what it carries over.
 
 mod approvals;
+mod array_id;
 mod changed;
 mod checkpoints;
 mod images;

@@ -146,6 +146,16 @@ fn the_rerun_of_a_singleton_waits_for_the_jobs_of_its_name() {
 }
 
 #[test]
+fn an_array_that_uses_its_id_is_only_repeated_as_a_whole() {
+    let site = Site::new();
+    site.sh(
+        "sbatch -W -a 1-2 --wrap 'mkdir -p $SLURM_ARRAY_JOB_ID; test $SLURM_ARRAY_TASK_ID = 1'",
+    );
+    refused(line(&site, "rerun --failed 1"), "`windlass rerun 1` repeats all elements");
+    done(line(&site, "rerun 1"));
+}
+
+#[test]
 fn partitions_are_labels_of_nodes_and_any_is_accepted_while_there_are_none() {
     assert_eq!(
         Site::new().out("sbatch -W -Q -p elsewhere --wrap true; sinfo -o %P"),
