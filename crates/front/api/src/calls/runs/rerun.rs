@@ -131,7 +131,13 @@ impl Service {
                 "`--file FILE` takes a job file, also with `--param`",
             )));
         };
-        let id = JobId::new(&old.namespace, &old.name);
+        let view = self.handle.state().view().await?;
+        // The versions from before a rename are gone.
+        let id = if is_latest {
+            query::rerun::current_id(&view, old)
+        } else {
+            JobId::new(&old.namespace, &old.name)
+        };
         let found = self.handle.jobs().find(&id, (!is_latest).then_some(source.version)).await?;
         let mut params = found.definition.params_in(old);
         params.retain(|(name, _)| given.iter().all(|one| one.name != *name));
@@ -140,7 +146,6 @@ impl Service {
         let moment = timetable::moment(&found.definition, at_ms);
         let mut job = self.instance(caller, &found, &params, moment).await?;
         job.source = Some(Box::new(Source { version: found.version.number, ..source.clone() }));
-        let view = self.handle.state().view().await?;
         crate::calls::jobs::aim(caller, &view, &mut job, &aim_of(old))?;
         if !is_latest {
             job.images.clone_from(&old.images);
