@@ -150,7 +150,7 @@ async fn get(
         if !element.is_in_place && (has_several || by_index) {
             dir.extend(element.index.map(|index| index.to_string()));
         }
-        shared.note_leftovers(element, &dir, &tree);
+        let tree = shared.without_leftovers(element, &dir, tree)?;
         let tree = shared.admit(element, &dir, tree)?;
         Ok(vec![(dir, tree)])
     };

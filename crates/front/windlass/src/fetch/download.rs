@@ -1,6 +1,7 @@
 //! Decides which files of a run are written where, for `run` and `artifact get` alike.
 
-use std::collections::HashMap;
+use std::borrow::Cow;
+use std::collections::{BTreeSet, HashMap};
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
@@ -33,6 +34,7 @@ pub(crate) struct Download {
     edits: Mutex<Edits>,
     leftovers: Mutex<Leftovers>,
     note_of_unwritten: Once,
+    note_of_taken_along: Once,
 }
 
 impl Download {
@@ -59,6 +61,7 @@ impl Download {
             edits: Mutex::new(edits),
             leftovers: Mutex::new(Leftovers::new(origins)),
             note_of_unwritten: Once::new(),
+            note_of_taken_along: Once::new(),
         }
     }
 
@@ -94,13 +97,14 @@ impl Download {
     ) -> Result<Vec<(PathBuf, Tree)>, Error> {
         self.note_unwritten(element, all);
         let values = self.values(element)?;
+        let made = self.made_by(element, all, &values)?;
         let layout = match element.index {
             _ if element.is_in_place => Layout::InPlace,
             Some(index) => Layout::ByIndex(index),
             None => Layout::Single,
         };
         let one = |get: &Get| {
-            let (dir, tree) = get.place(all, &self.destination.directory, &values, layout)?;
+            let (dir, tree) = get.place(&made, &self.destination.directory, &values, layout)?;
             let mut top =
                 self.destination.directory.join(get.here.as_deref().unwrap_or(Path::new(".")));
             if let Layout::ByIndex(index) = layout {
@@ -109,10 +113,10 @@ impl Download {
             let is_renamed = matches!(layout, Layout::Single) && get.here.is_some();
             if let Some(named) = Download::named_directory(get, element, all, &values) {
                 let local = if is_renamed { top.clone() } else { top.join(&named) };
-                self.compare(element, &local, &named, all);
+                self.compare(element, &local, &named, all, &values);
             }
             if let Some(text) = self.own_files(element, &get.path, &top, &values) {
-                self.compare_with_earlier(&top, &text, is_renamed, all);
+                self.compare_with_earlier(&top, &text, is_renamed, &made);
             }
             let tree = self.admit(element, &dir, tree)?;
             Ok((dir, tree))
@@ -120,9 +124,54 @@ impl Download {
         self.destination.gets.iter().map(one).collect()
     }
 
+    /// `all` without the outputs of earlier runs that have only passed through the task, as if they had not been uploaded.
+    fn made_by<'a>(
+        &self,
+        element: &ElementArtifacts,
+        all: &'a Tree,
+        values: &Values<'_>,
+    ) -> Result<Cow<'a, Tree>, Error> {
+        // The upload of a rerun may hold the very results that it inherits.
+        if self.is_inherited(element) {
+            return Ok(Cow::Borrowed(all));
+        }
+
+        let Destination { gets, taken_along, .. } = &self.destination;
+        let uploads = self.uploads(element, values);
+        let texts = gets.iter().filter_map(|get| get.path_with(values));
+        let old =
+            BTreeSet::from_iter(texts.flat_map(|text| taken_along.among(all, &text, &uploads)));
+        let Some(first) = old.first() else { return Ok(Cow::Borrowed(all)) };
+
+        self.note_of_taken_along.call_once(|| {
+            let more = if old.len() > 1 { " and more" } else { "" };
+            out::note(format!(
+                "not fetched, since an earlier run has made it and `{}` has not touched it: `{first}`{more}; if the task builds on such a file, name it or its directory in an `--upload` of its own",
+                element.id
+            ));
+        });
+        all.filter(|path| !str::from_utf8(path).is_ok_and(|path| old.contains(path)))
+            .map(Cow::Owned)
+    }
+
+    /// Where the uploads of an element are in its directory.
+    fn uploads(&self, element: &ElementArtifacts, values: &Values<'_>) -> Vec<PathBuf> {
+        let uploads =
+            self.tasks.get(&element.task).into_iter().flat_map(|task| &task.files.uploads);
+        let place = |upload: &Upload| {
+            let text = values.fill(&upload.path)?;
+            Some(PathBuf::from(Upload::parts(&text).ok()?.1))
+        };
+        uploads.filter_map(place).collect()
+    }
+
+    fn is_inherited(&self, element: &ElementArtifacts) -> bool {
+        self.is_rerun && element.placed_ms < self.run.submitted_ms
+    }
+
     /// Says once that an old output in the upload stands for one that the task may not have written.
     pub(crate) fn note_unwritten(&self, element: &ElementArtifacts, all: &Tree) {
-        let is_inherited = self.is_rerun && element.placed_ms < self.run.submitted_ms;
+        let is_inherited = self.is_inherited(element);
         if element.is_unsuccessful || is_inherited || self.note_of_unwritten.is_completed() {
             return;
         }
@@ -139,21 +188,28 @@ impl Download {
         }
     }
 
-    /// Looks for files of earlier runs among the artifacts of an element, if `all` goes to `dir` as it is.
-    pub(crate) fn note_leftovers(&self, element: &ElementArtifacts, dir: &Path, all: &Tree) {
-        let Ok(values) = self.values(element) else { return };
+    /// The artifacts of an element without those of earlier runs, for which it also looks in `dir`, where they go as they are.
+    pub(crate) fn without_leftovers(
+        &self,
+        element: &ElementArtifacts,
+        dir: &Path,
+        all: Tree,
+    ) -> Result<Tree, Error> {
+        let Ok(values) = self.values(element) else { return Ok(all) };
         for get in &self.destination.gets {
-            if let Some(named) = Download::named_directory(get, element, all, &values) {
-                self.compare(element, &dir.join(&named), &named, all);
+            if let Some(named) = Download::named_directory(get, element, &all, &values) {
+                self.compare(element, &dir.join(&named), &named, &all, &values);
             }
         }
 
-        let Some(task) = self.tasks.get(&element.task) else { return };
-        for path in &task.files.artifacts {
+        let made = self.made_by(element, &all, &values)?;
+        for path in self.tasks.get(&element.task).into_iter().flat_map(|task| &task.files.artifacts)
+        {
             if let Some(text) = self.own_files(element, path, dir, &values) {
-                self.compare_with_earlier(dir, &text, false, all);
+                self.compare_with_earlier(dir, &text, false, &made);
             }
         }
+        Ok(made.into_owned())
     }
 
     /// The path or pattern that an artifact stands for, if this element alone says what belongs there in `dir`.
@@ -203,7 +259,14 @@ impl Download {
         is_directory.then(|| PathBuf::from(named))
     }
 
-    fn compare(&self, element: &ElementArtifacts, local: &Path, named: &Path, all: &Tree) {
+    fn compare(
+        &self,
+        element: &ElementArtifacts,
+        local: &Path,
+        named: &Path,
+        all: &Tree,
+        values: &Values<'_>,
+    ) {
         // Only an upload that was in this directory of the task can have been deleted from it.
         let is_own_place = Path::new(".").join(local)
             == Path::new(".").join(&self.destination.directory).join(named);
@@ -212,11 +275,8 @@ impl Download {
         };
 
         // An upload of a directory further up, such as `.`, takes old outputs along by accident.
-        let uploads =
-            self.tasks.get(&element.task).into_iter().flat_map(|task| &task.files.uploads);
-        let places =
-            uploads.filter_map(|upload| Some(PathBuf::from(Upload::parts(&upload.path).ok()?.1)));
-        let inputs = Vec::from_iter(places.filter(|place| place.starts_with(named)));
+        let mut inputs = self.uploads(element, values);
+        inputs.retain(|place| place.starts_with(named));
         self.leftovers().compare(local, named, all, &inputs, &was_uploaded);
     }
 

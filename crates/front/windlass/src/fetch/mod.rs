@@ -7,6 +7,7 @@ mod in_place;
 mod leftovers;
 mod origins;
 mod record;
+mod taken_along;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -23,6 +24,7 @@ use model::job::sweep::may_name;
 use model::text::size;
 use proto::api::{ElementArtifacts, GetRunRequest, GetRunResponse, RunSummary};
 use serde::{Deserialize, Serialize};
+use taken_along::TakenAlong;
 use uuid::Uuid;
 
 use crate::failure::{Failure, exit};
@@ -43,6 +45,8 @@ pub(crate) struct Destination {
     submitted_ms: Option<u64>,
     /// The fingerprints of the uploaded files that may come back.
     originals: BTreeSet<u64>,
+    /// Those of them that earlier runs have made.
+    taken_along: TakenAlong,
     /// Names the record of versions that a run shares with its reruns.
     family: String,
     /// The versions that this process has uploaded, in case that they cannot be recorded.
@@ -59,6 +63,7 @@ impl Destination {
             fetched_before_ms: 0,
             submitted_ms: None,
             originals: BTreeSet::new(),
+            taken_along: TakenAlong::default(),
             family: Uuid::new_v4().to_string(),
             uploaded: Vec::new(),
         }
@@ -69,9 +74,11 @@ impl Destination {
     pub(crate) fn note_submission(&mut self, uploaded: &[Original]) {
         self.submitted_ms = Some(system::now_ms());
         let is_named = |one: &&Original| self.gets.iter().any(|get| may_name(&get.path, &one.path));
-        for one in uploaded.iter().filter(is_named) {
+        let named = Vec::from_iter(uploaded.iter().filter(is_named));
+        for one in &named {
             self.originals.extend([one.fingerprint, one.fingerprint_in_task]);
         }
+        self.taken_along.add(&self.directory, &named);
 
         let may_replace_any = self.gets.is_empty()
             || self.gets.iter().any(|get| get.here.is_some() || get.path == TaskFiles::CHANGED);

@@ -10,7 +10,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use files::{Entry, Tree};
+use files::{Entry, FileVersion, Tree};
 use model::job::sweep::is_pattern;
 use proto::api::RunSummary;
 use serde::{Deserialize, Serialize};
@@ -120,6 +120,22 @@ impl Origins {
     pub(super) fn was_fetched(&self, path: &Path) -> bool {
         let Some(key) = self.key(path) else { return false };
         self.earlier.get(&key).is_some_and(|origin| Stamp::of(&key) == Some(origin.stamp))
+    }
+
+    /// When the files at these `places` were modified, for those that are as a download from `directory` has left them.
+    pub(super) fn times_of_fetched(
+        directory: &Path,
+        places: &BTreeSet<u64>,
+    ) -> BTreeMap<u64, (i64, u32)> {
+        let mut times = BTreeMap::new();
+        for (key, origin) in Origins::recorded(directory) {
+            let place = FileVersion::of(Path::new(&key), &Entry::Dir).place;
+            if places.contains(&place) && Stamp::of(&key) == Some(origin.stamp) {
+                let Stamp(_, seconds, nanoseconds) = origin.stamp;
+                times.insert(place, (seconds, nanoseconds as u32));
+            }
+        }
+        times
     }
 
     /// Notes that this download writes `tree` to `dir`.

@@ -232,6 +232,55 @@ fn an_element_without_files_does_not_keep_those_of_an_earlier_run() {
     }
 }
 
+/// A node after a run that has left `model` and `log` in `work/out`.
+fn with_old_outputs() -> Node {
+    let node = Home::new().up();
+    let script = "mkdir -p work/out; cd work/out; printf old > model; printf old > log";
+    done(sh(&node, "--get work/out", script));
+    node
+}
+
+#[test]
+fn an_old_output_that_an_upload_takes_along_is_no_result() {
+    for (get, script) in [
+        ("--get work/out", "printf new > work/out/log"),
+        ("--get work/out/*", "printf new > work/out/log"),
+        ("--get-optional work/out/model", "true"),
+    ] {
+        let node = with_old_outputs();
+        let old = "not from `2`: `work/out/model`";
+        refused(sh(&node, &format!("--upload work {get}"), script), old);
+        refused(line(&node, "artifact get 2"), old);
+
+        std::fs::remove_file(node.home().path().join("work/out/model")).unwrap();
+        done(line(&node, "artifact get 2 --to clean"));
+        assert!(!node.home().path().join("clean/work/out/model").exists());
+    }
+}
+
+#[test]
+fn a_sweep_does_not_spread_an_old_output() {
+    let node = with_old_outputs();
+    done(sh(&node, "--array 1-2 --upload work --get work/out", "printf new > work/out/log"));
+    assert_eq!(read(&node, "2/work/out/log"), "new");
+    assert!(!node.home().path().join("2/work/out/model").exists());
+}
+
+#[test]
+fn a_task_may_build_on_old_outputs() {
+    for (flags, script) in [
+        ("--upload work --get work/out", "printf new > work/out/log; touch work/out/more"),
+        ("--upload work --get work/out", "cd work/out; printf old > model; printf old > log"),
+        ("--upload work --upload work/out --get work/out", "printf new > work/out/log"),
+        ("--upload work/out --get work/out/*", "printf new > work/out/log"),
+        ("--upload work/out/model --get-optional work/out/model", "true"),
+    ] {
+        let node = with_old_outputs();
+        done(sh(&node, flags, script));
+        assert_eq!(read(&node, "work/out/model"), "old", "{flags}");
+    }
+}
+
 #[test]
 fn what_only_a_failure_leaves_is_no_old_result() {
     let node = Home::new().up();
