@@ -2,8 +2,6 @@
 
 use std::borrow::Cow;
 use std::collections::{BTreeSet, HashMap};
-use std::ffi::OsStr;
-use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, Once, PoisonError};
 
@@ -11,7 +9,7 @@ use client::Client;
 use files::{Entry, Error, FileVersion, Tree};
 use model::job::normal_path;
 use model::job::sweep::{Values, is_pattern};
-use model::{JobSpec, Sweep, TaskFiles, TaskSpec, Upload};
+use model::{ItemsKind, JobSpec, Sweep, TaskFiles, TaskSpec, Upload};
 use proto::api::{ElementArtifacts, GetRunResponse, RunSummary};
 
 use super::edits::Edits;
@@ -288,9 +286,12 @@ impl Download {
         tree: Tree,
     ) -> Result<Tree, Error> {
         if let Some(index) = element.index {
-            let sample = tree.entries().find(|(_, entry)| **entry != Entry::Dir);
-            let sample = sample.map(|(path, _)| Path::new(OsStr::from_bytes(path)));
-            self.leftovers().note_element(dir, index, sample);
+            let has_item = self.tasks.get(&element.task).is_some_and(|task| {
+                let has_list =
+                    task.items.as_ref().is_some_and(|items| items.kind != ItemsKind::File);
+                has_list || task.sweep.array(0).is_some()
+            });
+            self.leftovers().note_element(dir, index, has_item, &tree);
         }
 
         let mut tree = tree.without_originals(dir, &self.destination.originals)?;

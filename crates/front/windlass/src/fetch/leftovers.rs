@@ -1,11 +1,12 @@
 //! Finds what a download leaves of earlier runs among its own files. It never deletes anything.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsStr;
 use std::fs;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
-use files::Tree;
+use files::{Entry, Tree};
 
 use super::origins::Origins;
 use crate::failure::Failure;
@@ -14,6 +15,8 @@ use crate::show::out;
 /// How many are named, and how many are looked for.
 const NAMED_MAX: usize = 5;
 const FOUND_MAX: usize = 10_000;
+/// How many names are looked for in each numbered directory.
+const SAMPLES_MAX: usize = 100;
 
 pub(super) struct Leftovers {
     origins: Origins,
@@ -26,9 +29,22 @@ pub(super) struct Leftovers {
 #[derive(Default)]
 struct Numbered {
     indices: BTreeSet<u32>,
-    /// A file of an element, by which the directories of a sweep differ from other numbered ones.
-    sample: Option<PathBuf>,
+    /// Names in the directories of its elements, by which those differ from other numbered ones.
+    samples: BTreeSet<PathBuf>,
+    /// Whether its elements have items, so that an index means something else in each run.
+    has_items: bool,
     replaces: bool,
+}
+
+impl Numbered {
+    /// Whether it takes the place of an earlier sweep. Otherwise it adds to that, or repeats chosen elements.
+    fn starts_anew(&self) -> bool {
+        let (Some(&first), Some(&last)) = (self.indices.first(), self.indices.last()) else {
+            return false;
+        };
+        let is_range = first < last && (last - first) as usize == self.indices.len() - 1;
+        self.replaces && first <= 1 && (is_range || self.has_items)
+    }
 }
 
 impl Leftovers {
@@ -75,8 +91,8 @@ impl Leftovers {
         self.origins.note_brought(dir, tree, has_succeeded);
     }
 
-    /// Notes that the files of an element go to `dir`, which may be named after the index. `sample` is one of them.
-    pub(super) fn note_element(&mut self, dir: &Path, index: u32, sample: Option<&Path>) {
+    /// Notes that the `tree` of an element goes to `dir`, which may be named after the index.
+    pub(super) fn note_element(&mut self, dir: &Path, index: u32, has_item: bool, tree: &Tree) {
         let Some(parent) = dir.parent() else { return };
         if !dir.ends_with(index.to_string()) {
             return;
@@ -84,9 +100,15 @@ impl Leftovers {
 
         let sweep = self.sweeps.entry(Path::new(".").join(parent)).or_default();
         sweep.indices.insert(index);
-        if let Some(sample) = sample {
-            sweep.replaces |= dir.join(sample).exists();
-            sweep.sample = Some(sample.to_owned());
+        sweep.has_items |= has_item;
+        for (path, _) in tree.entries().filter(|(_, entry)| **entry != Entry::Dir) {
+            let path = Path::new(OsStr::from_bytes(path));
+            // A file that is replaced tells most, so there is always room for the first.
+            let is_first_replaced = !sweep.replaces && dir.join(path).exists();
+            sweep.replaces |= is_first_replaced;
+            if is_first_replaced || sweep.samples.len() < SAMPLES_MAX {
+                sweep.samples.extend(path.iter().next().map(PathBuf::from));
+            }
         }
     }
 
@@ -121,19 +143,15 @@ impl Leftovers {
     /// Notes the numbered directories that belong to none of so many elements.
     fn find_larger_sweeps(&mut self, elements: u64) {
         for (parent, sweep) in &self.sweeps {
-            let Some(sample) = &sweep.sample else { continue };
             // After a download of some elements, the other directories may well be of this run.
             if sweep.indices.len() as u64 != elements {
                 continue;
             }
-            // A sweep that starts further on, or replaces nothing, adds to the earlier one.
-            let starts_anew =
-                sweep.replaces && sweep.indices.first().is_some_and(|first| *first <= 1);
             for entry in fs::read_dir(parent).into_iter().flatten().flatten() {
                 let index = entry.file_name().to_str().and_then(|name| name.parse::<u32>().ok());
                 let is_other = index.is_some_and(|index| !sweep.indices.contains(&index));
-                if is_other && entry.path().join(sample).exists() {
-                    self.paths.insert(entry.path(), starts_anew);
+                if is_other && sweep.samples.iter().any(|name| entry.path().join(name).exists()) {
+                    self.paths.insert(entry.path(), sweep.starts_anew());
                 }
             }
         }

@@ -171,6 +171,24 @@ fn files_of_an_earlier_run_are_named() {
 }
 
 #[test]
+fn a_smaller_sweep_fails_the_download_whatever_it_adds() {
+    let script = ": $WINDLASS_ITEM; mkdir out; touch out/score out/log-$WINDLASS_RUN";
+    for values in ["5,6", "5"] {
+        let node = Home::new().up();
+        done(sh(&node, "--matrix lr=1,2,3 --get out=res", script));
+        refused(sh(&node, &format!("--matrix lr={values} --get out=res"), script), "`res/3`");
+    }
+}
+
+#[test]
+fn chosen_elements_of_an_array_may_be_repeated() {
+    let node = Home::new().up();
+    for indices in ["1-4", "1", "1,4", "1-3:2", "2-3"] {
+        done(sh(&node, &format!("--array {indices} --get m"), "touch m"));
+    }
+}
+
+#[test]
 fn a_task_may_delete_its_inputs() {
     for (flags, may_delete) in [
         ("--upload work/data --get work/data", true),
