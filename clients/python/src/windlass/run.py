@@ -162,6 +162,7 @@ class Run:
 
         It stays for good if it was written after the submission, or if the element has not succeeded.
         The artifact is then saved beside it as `NAME.run-N`, and this raises `WindlassError`.
+        What this process has downloaded is always replaced, so a loop may use one name for many artifacts.
         Without success it raises after saving in any case; `read` does not.
         """
         to = Path(to, Path(path).name) if Path(to).is_dir() else Path(to)
