@@ -23,7 +23,7 @@ mod volumes;
 
 pub use choices::{Choices, Flag};
 pub use context::{Content, Context, Disk, User};
-pub use crontab::{Cron, comment_out, crontab};
+pub use crontab::{Cron, comment_out, crontab, taken_over_jobs};
 pub use job::name_on_node;
 pub use kubernetes::kubernetes;
 pub use nomad::nomad;

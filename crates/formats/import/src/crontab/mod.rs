@@ -1,7 +1,7 @@
 //! Reads crontabs line by line, as crontab(5) describes them.
 //!
 //! Only comments and blank lines get no note, and a refused line does not stop the others.
-//! A line that was taken over is read again, and keeps the name of its job.
+//! A line that was taken over is read again, and keeps the name of its job, which no other line may get.
 
 mod advice;
 mod entry;
@@ -11,16 +11,17 @@ mod shell;
 mod times;
 mod variables;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use calendar::Expression;
 use model::ScheduleSpec;
 use model::definition::{Alert, DstGap, DstOverlap, Overlap, Timing};
 
 use crate::context::Context;
-use crate::job::{Draft, NO_CATCH_UP};
+use crate::job::{Draft, NO_CATCH_UP, name_on_node};
 use crate::report::{Import, ImportedJob, JOBS_MAX, Place, Verdict};
 use entry::Entry;
+use name::Fingerprint;
 use variables::Variables;
 
 /// The default of cronie. That of Debian's cron is its first half, so both find the same programs.
@@ -38,11 +39,37 @@ pub enum Cron {
     Cronie,
 }
 
+/// The jobs that have taken lines over, each with what these lines say now.
+type Claims = BTreeMap<String, BTreeSet<Fingerprint>>;
+
 /// Imports a crontab. One of the system has a user before each command.
 pub fn crontab(text: &str, is_system: bool, cron: Cron, context: &Context<'_>) -> Import {
     if let Some(refusal) = Import::unreadable(&[text]) {
         return refusal;
     }
+
+    // The name of a line depends on those below it too, so a first reading collects their claims.
+    let mut claims: Claims =
+        taken_over_jobs(text).map(|name| (name.to_owned(), BTreeSet::new())).collect();
+    if !claims.is_empty() {
+        claims = read(text, is_system, cron, context, claims).claims;
+    }
+    read(text, is_system, cron, context, claims).import.finish(&context.choices)
+}
+
+/// The jobs that the comments of a crontab name as having taken a line over, even if that line is faulty.
+pub fn taken_over_jobs(text: &str) -> impl Iterator<Item = &str> {
+    let comments = text.lines().filter_map(|line| line.trim_start().strip_prefix(TAKEN_OVER));
+    comments.filter_map(|rest| Some(rest.split_once(':')?.0))
+}
+
+fn read<'a>(
+    text: &str,
+    is_system: bool,
+    cron: Cron,
+    context: &'a Context<'a>,
+    claims: Claims,
+) -> Reader<'a> {
     let mut reader = Reader {
         context,
         is_system,
@@ -52,6 +79,7 @@ pub fn crontab(text: &str, is_system: bool, cron: Cron, context: &Context<'_>) -
         of_machine: variables::of_machine(cron == Cron::Debian, context.disk),
         alerts: Vec::new(),
         names: BTreeMap::new(),
+        claims,
         continued: None,
     };
     if text.trim().is_empty() {
@@ -65,7 +93,7 @@ pub fn crontab(text: &str, is_system: bool, cron: Cron, context: &Context<'_>) -
     for (number, line) in (1..).zip(text.split_inclusive('\n')) {
         reader.line(number, line);
     }
-    reader.import.finish(&context.choices)
+    reader
 }
 
 /// The same crontab with the lines of these jobs commented out, and every other byte unchanged.
@@ -95,6 +123,7 @@ struct Reader<'a> {
     alerts: Vec<Alert>,
     /// How many lines have been given each name.
     names: BTreeMap<String, u32>,
+    claims: Claims,
     /// The line that the next one is meant to continue.
     continued: Option<u32>,
 }
@@ -176,15 +205,13 @@ impl Reader<'_> {
         let user = entry.user.clone().unwrap_or_else(|| self.context.user.clone());
         let mut draft = Draft::new(self.context);
         draft.env = self.variables.env()?.clone();
+        let fingerprint = name::fingerprint(&user.name, &zone, &entry, &draft.env);
         if let Some(name) = taken_by {
+            self.claim(name, fingerprint)?;
             name.clone_into(&mut draft.name);
         } else {
-            draft.name = name::of(&self.context.prefix, &user.name, &zone, &entry, &draft.env);
-            let count = self.names.entry(draft.name.clone()).or_default();
-            *count += 1;
-            if *count > 1 {
-                draft.name += &format!("-{count}");
-            }
+            let usual = name::of(&self.context.prefix, &entry, &fingerprint);
+            draft.name = self.free_name(&usual, &fingerprint);
             draft.avoid_taken_name(&mut self.import, number, self.context);
         }
 
@@ -225,6 +252,34 @@ impl Reader<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Refuses all lines that differ and name the same job, since nothing tells the original from its copies.
+    fn claim(&mut self, name: &str, fingerprint: Fingerprint) -> Result<(), String> {
+        let lines = self.claims.entry(name.to_owned()).or_default();
+        lines.insert(fingerprint);
+        if lines.len() > 1 {
+            return Err(format!(
+                "`{name}` is not updated: different lines name it; uncomment each copy to give it a job of its own"
+            ));
+        }
+        Ok(())
+    }
+
+    /// The usual name, with a number if an earlier line has got it, or if a different line claims it.
+    fn free_name(&mut self, usual: &str, fingerprint: &Fingerprint) -> String {
+        let count = self.names.entry(usual.to_owned()).or_default();
+        loop {
+            *count += 1;
+            let name = if *count == 1 { usual.to_owned() } else { format!("{usual}-{count}") };
+            let registered_as = match &self.context.node {
+                Some(node) if self.context.taken_names.contains(&name) => name_on_node(&name, node),
+                _ => name.clone(),
+            };
+            if self.claims.get(&registered_as).is_none_or(|lines| lines.contains(fingerprint)) {
+                return name;
+            }
+        }
     }
 
     /// Adds the variables that the crontab does not set, and hides its passwords.

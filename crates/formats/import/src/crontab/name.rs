@@ -23,14 +23,15 @@ const WRAPPERS: [&str; 18] = [
 
 const PROGRAM_BYTES_MAX: usize = 40;
 
-/// `PREFIX-PROGRAM-HASH`.
-pub(super) fn of(
-    prefix: &str,
+/// A hash of all that tells one line from another.
+pub(super) type Fingerprint = [u8; 32];
+
+pub(super) fn fingerprint(
     user: &str,
     zone: &str,
     entry: &Entry,
     env: &BTreeMap<String, String>,
-) -> String {
+) -> Fingerprint {
     let input = entry.input.as_deref().unwrap_or_default();
     // Names have always counted this value for a crontab without a `PATH`.
     let mut env = env.clone();
@@ -42,7 +43,12 @@ pub(super) fn of(
         hash.update(part);
         hash.update([0]);
     }
-    let hash = hex::encode(&hash.finalize()[..4]);
+    hash.finalize().into()
+}
+
+/// `PREFIX-PROGRAM-HASH`.
+pub(super) fn of(prefix: &str, entry: &Entry, fingerprint: &Fingerprint) -> String {
+    let hash = hex::encode(&fingerprint[..4]);
     let program = shell::parse(&entry.command).commands.iter().find_map(program);
     let name = format!("{}-{hash}", program.as_deref().unwrap_or("job"));
     if prefix.is_empty() { name } else { format!("{prefix}-{name}") }

@@ -244,6 +244,34 @@ fn a_line_that_was_taken_over_keeps_its_job_and_gets_new_variables() {
     assert_eq!(Vec::from_iter(written_again.jobs.iter().map(|job| job.line)), [3]);
 }
 
+fn taken_over(text: &str) -> String {
+    comment_out(text, &crontab(text, false, &context()).jobs)
+}
+
+#[test]
+fn different_lines_that_name_one_job_are_all_refused() {
+    let sales = taken_over("@daily dump sales\n");
+    let import = crontab(&format!("{sales}{}", sales.replace("sales", "shop")), false, &context());
+    assert!(import.jobs.is_empty());
+    let verdicts = Vec::from_iter(import.notes.iter().map(|note| (note.line, note.verdict)));
+    assert_eq!(verdicts, [(1, Verdict::Refused), (2, Verdict::Refused)]);
+
+    assert_eq!(names(&sales.repeat(2)), names(&sales));
+}
+
+#[test]
+fn a_new_line_does_not_get_the_job_of_one_that_was_edited() {
+    let sales = "DB=sales\n@daily dump\n";
+    let shop = taken_over(sales).replace("sales", "shop");
+    let first = names(sales).remove(0);
+    let second = format!("{first}-2");
+    assert_eq!(names(&format!("{shop}{sales}")), [first.as_str(), second.as_str()]);
+    assert_eq!(names(&format!("{sales}{shop}")), [second.as_str(), first.as_str()]);
+
+    let faulty = shop.replace("@daily", "@never");
+    assert_eq!(names(&format!("{faulty}{sales}")), [second]);
+}
+
 #[test]
 fn files_are_limited() {
     check(&"#".repeat(BYTES_MAX), "Refused file: is larger than 1 MiB");

@@ -357,7 +357,10 @@ impl CrontabArgs {
 
         let mut client = Client::connect(target).await?;
         if let Some(node) = common.node(&client).await? {
-            Source::new(&identity, &node).assign(&client, &mut report, &found, self.keep).await?;
+            let source = Source::new(&identity, &node);
+            let mut with_line = source::ids(&found);
+            with_line.extend(import::taken_over_jobs(&crontab.text).map(str::to_owned));
+            source.assign(&client, &mut report, with_line, self.keep).await?;
         }
         if report.import.jobs.is_empty() {
             return Ok((report, Vec::new()));

@@ -29,12 +29,12 @@ impl Source {
     }
 
     /// Gives the report its source, and refuses the jobs that have lost their lines unless they are kept.
-    /// `all_lines` has the lines that are left alone too.
+    /// `with_line` has the jobs of the lines that are refused too.
     pub(super) async fn assign(
         &self,
         client: &Client,
         report: &mut Report,
-        all_lines: &Import,
+        mut with_line: BTreeSet<String>,
         keeps_gone: bool,
     ) -> Result<(), Failure> {
         let registered = job::all(client).await?.jobs;
@@ -43,7 +43,6 @@ impl Source {
         let name = self.name(generation);
 
         let mut new = ids(&report.import);
-        let mut with_line = ids(all_lines);
         with_line.extend(new.iter().cloned());
         let mut gone = Vec::new();
         for job in registered {
@@ -87,7 +86,7 @@ impl Source {
     }
 }
 
-fn ids(import: &Import) -> BTreeSet<String> {
+pub(super) fn ids(import: &Import) -> BTreeSet<String> {
     import.jobs.iter().map(|job| job.definition.id().to_string()).collect()
 }
 

@@ -77,11 +77,17 @@ async fn obstacle(
     Ok(None)
 }
 
-/// The text with an empty comment in place of each line that has one of these notes.
+/// The text without the lines that have one of these notes. Their comments stay, so that no other line gets their names.
 pub(super) fn without(text: &str, notes: &[Note]) -> String {
     let has_note = |number: u32| notes.iter().any(|note| note.line == number);
-    let lines = (1..).zip(text.split_inclusive('\n'));
-    lines.map(|(number, line)| if has_note(number) { "#\n" } else { line }).collect()
+    let mut rest = String::new();
+    for (number, line) in (1..).zip(text.split_inclusive('\n')) {
+        match line.split_once(':') {
+            Some((comment, _)) if has_note(number) => rest.extend([comment, ":\n"]),
+            _ => rest.push_str(line),
+        }
+    }
+    rest
 }
 
 /// Adds the refusals of the lines that are left alone, and warns of the variables that reach no job.
