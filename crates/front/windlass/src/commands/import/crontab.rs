@@ -22,7 +22,7 @@ pub(super) fn is_spool(directory: &Path) -> bool {
 /// A crontab as it was read.
 pub(super) struct Crontab {
     /// `None` for the user's own.
-    file: Option<PathBuf>,
+    pub(super) file: Option<PathBuf>,
     /// For messages.
     pub(super) name: String,
     pub(super) text: String,

@@ -4,6 +4,7 @@ mod crontab;
 mod directory;
 mod disk;
 mod machine;
+mod other_crontabs;
 mod register;
 mod report;
 mod source;
@@ -23,6 +24,7 @@ use tokio::sync::OnceCell;
 use tonic::Code;
 use users::{Key, User};
 
+use crate::commands::job;
 use crate::failure::Failure;
 use crate::job_file::read_text;
 use crate::{complete, zone};
@@ -30,6 +32,7 @@ use crontab::Crontab;
 use directory::{Directory, Listed};
 use disk::Disk;
 use machine::LocalNode;
+use other_crontabs::OtherCrontabs;
 use report::Report;
 use source::Source;
 use taken_over::Destination;
@@ -337,8 +340,13 @@ impl CrontabArgs {
         let common = CommonArgs { run_as, ..self.common.clone() };
         let is_system = self.system || crontab.is_of_system();
         let mut mail_domains = None;
-        if !common.dry_run && crontab.text.contains("MAILTO") {
-            mail_domains = Some(register::mail_domains(&Client::connect(target).await?).await?);
+        let mut registered = Vec::new();
+        if !common.dry_run {
+            let client = Client::connect(target).await?;
+            registered = job::all(&client).await?.jobs;
+            if crontab.text.contains("MAILTO") {
+                mail_domains = Some(register::mail_domains(&client).await?);
+            }
         }
 
         let context = Context { mail_domains, ..common.context(Choices::default())? };
@@ -359,8 +367,18 @@ impl CrontabArgs {
         if let Some(node) = common.node(&client).await? {
             let source = Source::new(&identity, &node);
             let mut with_line = source::ids(&found);
+            with_line.extend(source::ids(&report.import));
             with_line.extend(import::taken_over_jobs(&crontab.text).map(str::to_owned));
-            source.assign(&client, &mut report, with_line, self.keep).await?;
+
+            let others = OtherCrontabs {
+                registered: &registered,
+                source: &source,
+                system_file: if is_system { crontab.file.as_deref() } else { None },
+                cron: self.cron(),
+            };
+            let refusals = others.refusals(&mut client, &report.import.jobs).await?;
+            report.refuse_lines(refusals);
+            source.assign(&client, &registered, &mut report, with_line, self.keep).await?;
         }
         if report.import.jobs.is_empty() {
             return Ok((report, Vec::new()));

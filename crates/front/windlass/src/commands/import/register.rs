@@ -79,6 +79,27 @@ async fn check_replaced(client: &Client, report: &Report) -> Result<(), Failure>
     Ok(())
 }
 
+/// Whether a job differs from the one that is registered with this source, if only in the value of a secret.
+pub(super) async fn would_change(
+    client: &mut Client,
+    job: &ImportedJob,
+    source: &str,
+) -> Result<bool, Failure> {
+    let mut job = job.clone();
+    upload(client, &mut job).await?;
+    let plan = Registration {
+        definitions: vec![job.definition],
+        dry_run: true,
+        reason: REASON.to_owned(),
+        source: Source::named(Some(source.to_owned())),
+        ..Registration::default()
+    };
+    match plan.send(client).await {
+        Ok(planned) => Ok(planned.iter().any(|job| job.changed)),
+        Err(status) => Err(plan.failure(client, &status, |_, fault| fault.to_string())),
+    }
+}
+
 /// Whether an import has made the current version of a job.
 pub(super) async fn is_imported(client: &Client, id: &str) -> Result<bool, Failure> {
     let answer = client.jobs().get_job(GetJobRequest { job: id.to_owned() }).await;

@@ -41,6 +41,18 @@ impl Report {
         Report::new(Import { notes: vec![note], ..Import::default() }, vec![file])
     }
 
+    /// Takes the jobs of these lines out of the report on one file, and puts the refusals in place of their notes.
+    pub(super) fn refuse_lines(&mut self, refusals: Vec<Note>) {
+        let Import { jobs, notes, .. } = &mut self.import;
+        let is_refused = |line: u32| refusals.iter().any(|refusal| refusal.line == line);
+        jobs.retain(|job| !is_refused(job.line));
+        self.job_files.truncate(jobs.len());
+
+        notes.retain(|note| !is_refused(note.line));
+        notes.extend(refusals);
+        notes.sort_by_key(|note| (note.file, note.line));
+    }
+
     /// Adds the report on further files.
     pub(super) fn append(&mut self, other: Report) {
         let offset = self.files.len();

@@ -9,12 +9,15 @@ use std::collections::BTreeSet;
 
 use client::Client;
 use import::{Import, Note, Verdict};
+use proto::api::JobSummary;
 use sha2::{Digest, Sha256};
 
 use super::register;
 use super::report::Report;
-use crate::commands::job;
 use crate::failure::Failure;
+
+/// How the names of these sources begin.
+const PREFIX: &str = "crontab-";
 
 /// A crontab on its node.
 pub(super) struct Source {
@@ -25,30 +28,39 @@ pub(super) struct Source {
 impl Source {
     pub(super) fn new(identity: &str, node: &str) -> Source {
         let hash = Sha256::digest(format!("{node}\0{identity}"));
-        Source { first_name: format!("crontab-{}", hex::encode(&hash[..6])) }
+        Source { first_name: format!("{PREFIX}{}", hex::encode(&hash[..6])) }
+    }
+
+    /// Whether this is the name of the source of any crontab.
+    pub(super) fn is_of_crontab(name: &str) -> bool {
+        name.starts_with(PREFIX)
+    }
+
+    /// Whether this is the name of one of its generations.
+    pub(super) fn has_name(&self, name: &str) -> bool {
+        self.generation(name).is_some()
     }
 
     /// Gives the report its source, and refuses the jobs that have lost their lines unless they are kept.
-    /// `with_line` has the jobs of the lines that are refused too.
+    /// `with_line` has the jobs of all lines, also of those that are refused.
     pub(super) async fn assign(
         &self,
         client: &Client,
+        registered: &[JobSummary],
         report: &mut Report,
-        mut with_line: BTreeSet<String>,
+        with_line: BTreeSet<String>,
         keeps_gone: bool,
     ) -> Result<(), Failure> {
-        let registered = job::all(client).await?.jobs;
         let generations = registered.iter().filter_map(|job| self.generation(&job.source));
         let generation = generations.max().unwrap_or(0);
         let name = self.name(generation);
 
         let mut new = ids(&report.import);
-        with_line.extend(new.iter().cloned());
         let mut gone = Vec::new();
         for job in registered {
             new.remove(&job.job);
             if job.source == name && !with_line.contains(&job.job) {
-                gone.push(job.job);
+                gone.push(job.job.clone());
             }
         }
 

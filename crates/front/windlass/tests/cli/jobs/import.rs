@@ -98,6 +98,49 @@ fn a_deleted_line_is_refused_until_its_job_is_removed_or_kept() {
 }
 
 #[test]
+fn a_crontab_that_is_moved_keeps_its_job_and_an_edited_copy_does_not_get_it() {
+    let node = Home::new().up();
+    let import = |file: &str| line(&node, &format!("import crontab {file} --take-over"));
+    let text = format!("DB_PASSWORD=first\n{CRONTAB}");
+    write(&node, "old", &text);
+    done(import("old"));
+    let taken = read(&node, "old");
+    write(&node, "moved", &taken);
+    done(import("moved"));
+
+    for (old, new) in [("hello", "bye"), ("first", "second")] {
+        write(&node, "copy", &taken.replace(old, new));
+        refused(import("copy"), "comes from another crontab");
+    }
+    assert!(done(import("moved")).contains("unchanged"));
+
+    write(&node, "moved", &taken.replace("hello", "bye"));
+    done(import("moved"));
+    write(&node, "former", &text);
+    refused(import("former"), "--prefix");
+    assert_eq!(read(&node, "former"), text);
+    done(import("former --prefix former"));
+    assert_eq!(names(&node).len(), 2);
+}
+
+#[test]
+fn two_files_of_a_directory_never_share_a_job_that_has_taken_a_line_over() {
+    let node = Home::new().up();
+    let import = |path: &str| line(&node, &format!("import crontab {path} --system --take-over"));
+    let text = format!("7 3 29 2 * {} echo all\n", users::User::own().name);
+    std::fs::create_dir(node.home().path().join("cron.d")).unwrap();
+    write(&node, "cron.d/shop", &text);
+    write(&node, "cron.d/wiki", &text);
+    refused(import("cron.d"), "--prefix");
+    assert_eq!(read(&node, "cron.d/wiki"), text);
+
+    write(&node, "cron.d/wiki", &read(&node, "cron.d/shop"));
+    refused(import("cron.d/wiki"), "uncomment the line that is the copy");
+    std::fs::remove_file(node.home().path().join("cron.d/shop")).unwrap();
+    done(import("cron.d"));
+}
+
+#[test]
 fn importing_twice_registers_once() {
     let node = Home::new().up();
     write(&node, "crontab", CRONTAB);
