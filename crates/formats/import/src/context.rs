@@ -57,6 +57,8 @@ pub struct Context<'a> {
     pub node: Option<String>,
     /// The names of jobs that another machine has imported for itself. Lines and timers get other names.
     pub taken_names: Vec<String>,
+    /// The names of the registered jobs, by which a line finds the one that it has had; none if no node was asked.
+    pub registered_names: Vec<String>,
     /// Put before the names that an importer makes up, such as `cron`.
     pub prefix: String,
     /// Now, Unix milliseconds.

@@ -210,7 +210,7 @@ impl Reader<'_> {
             self.claim(name, fingerprint)?;
             name.clone_into(&mut draft.name);
         } else {
-            let usual = name::of(&self.context.prefix, &entry, &fingerprint);
+            let usual = name::of(self.context, &user.name, &zone, &entry, &draft.env);
             draft.name = self.free_name(&usual, &fingerprint);
             draft.avoid_taken_name(&mut self.import, number, self.context);
         }

@@ -2,6 +2,8 @@
 //!
 //! The name must never depend on the position of the line. A change to these rules renames jobs, so
 //! that importing a file again would register them twice.
+//!
+//! Everybody sees the name, so it must never depend on a secret: its hash would confirm a guess.
 
 use std::collections::BTreeMap;
 
@@ -9,6 +11,8 @@ use sha2::{Digest, Sha256};
 
 use super::entry::Entry;
 use super::shell::{self, Command, base_name};
+use super::variables::without_secrets;
+use crate::context::Context;
 use crate::text::name_part;
 
 /// Commands that only prepare the real one.
@@ -46,8 +50,30 @@ pub(super) fn fingerprint(
     hash.finalize().into()
 }
 
+/// The name of a line, before any suffix.
+pub(super) fn of(
+    context: &Context<'_>,
+    user: &str,
+    zone: &str,
+    entry: &Entry,
+    env: &BTreeMap<String, String>,
+) -> String {
+    let name_with = |env: &BTreeMap<String, String>| {
+        compose(&context.prefix, entry, &fingerprint(user, zone, entry, env))
+    };
+    let public = without_secrets(env);
+    if public != *env {
+        // The names of 0.3.0 count the secrets. A new one would leave the old job running beside it.
+        let former = name_with(env);
+        if context.registered_names.iter().any(|name| name.starts_with(former.as_str())) {
+            return former;
+        }
+    }
+    name_with(&public)
+}
+
 /// `PREFIX-PROGRAM-HASH`.
-pub(super) fn of(prefix: &str, entry: &Entry, fingerprint: &Fingerprint) -> String {
+fn compose(prefix: &str, entry: &Entry, fingerprint: &Fingerprint) -> String {
     let hash = hex::encode(&fingerprint[..4]);
     let program = shell::parse(&entry.command).commands.iter().find_map(program);
     let name = format!("{}-{hash}", program.as_deref().unwrap_or("job"));

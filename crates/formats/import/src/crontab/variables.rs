@@ -57,6 +57,19 @@ pub(super) fn is_secret(name: &str, value: &str) -> bool {
     is_named || has_url_with_password(name, value)
 }
 
+/// The variables with `*` for each secret. Host and path of a URL stay, as they may be all that tells two lines apart.
+pub(super) fn without_secrets(env: &BTreeMap<String, String>) -> BTreeMap<String, String> {
+    let mut public = env.clone();
+    for (name, value) in public.iter_mut().filter(|(name, value)| is_secret(name, value)) {
+        let address = match value.rsplit_once('@') {
+            Some((_, rest)) if !names_secret(name) => rest.split(['?', ';', ' ']).next(),
+            _ => None,
+        };
+        *value = format!("*{}", address.unwrap_or_default());
+    }
+    public
+}
+
 fn unquoted(text: &str) -> &str {
     let inside = |quote| text.strip_prefix(quote)?.strip_suffix(quote);
     inside('"').or_else(|| inside('\'')).unwrap_or(text)

@@ -51,6 +51,7 @@ pub(crate) fn context() -> Context<'static> {
         mail_domains: Some(Vec::new()),
         node: None,
         taken_names: Vec::new(),
+        registered_names: Vec::new(),
         prefix: "cron".to_owned(),
         now_ms: 1_798_761_600_000,
     }

@@ -207,6 +207,27 @@ fn names_are_readable_stable_and_unique() {
 }
 
 #[test]
+fn a_name_confirms_no_guess_of_a_password() {
+    let name = |variable: &str| names(&format!("{variable}\n@daily a\n")).remove(0);
+    assert_eq!(name("PGPASSWORD=a@b"), name("PGPASSWORD=c"));
+    assert_eq!(name("DB=postgres://u:a@db/sales"), name("DB=postgres://u:b@db/sales"));
+    assert_ne!(name("DB=postgres://u:a@db/sales"), name("DB=postgres://u:a@db/shop"));
+
+    let first = name("API_KEY=a");
+    let both = names("API_KEY=a\n@daily a\nAPI_KEY=b\n@daily a\n");
+    assert_eq!(both, [first.clone(), format!("{first}-2")]);
+}
+
+#[test]
+fn a_line_keeps_the_job_whose_name_counts_its_password() {
+    let released = "cron-a-aabbbde5";
+    let text = "PGPASSWORD=hunter2\n@daily a\n";
+    let context = Context { registered_names: vec![released.to_owned()], ..context() };
+    assert_eq!(crontab(text, false, &context).jobs[0].definition.job.name, released);
+    assert_ne!(names(text), [released]);
+}
+
+#[test]
 fn references_of_job_files_stay_text() {
     let import = crontab("A=${params.a}\n@daily echo ${schedule.tick}\n", false, &context());
     let job = import.jobs[0].definition.instantiate(&[], Moment::default()).unwrap();

@@ -349,7 +349,9 @@ impl CrontabArgs {
             }
         }
 
-        let context = Context { mail_domains, ..common.context(Choices::default())? };
+        let registered_names = registered.iter().map(|job| job.job.clone()).collect();
+        let context =
+            Context { mail_domains, registered_names, ..common.context(Choices::default())? };
         let found = import::crontab(&crontab.text, is_system, self.cron(), &context);
         let identity = crontab.identity(&context.user.name);
         let left_alone = common.left_alone(&crontab, &found, target).await?;
@@ -441,6 +443,7 @@ impl CommonArgs {
             mail_domains: None,
             node: self.on.clone(),
             taken_names: Vec::new(),
+            registered_names: Vec::new(),
             prefix: self.prefix.clone(),
             now_ms: system::now_ms(),
         })
