@@ -54,7 +54,7 @@ async fn obstacle(
     };
     let Some(registered) = definition.and_then(|job| JobDefinition::try_from(job).ok()) else {
         return Ok(Some(
-            "there is no such job; delete the line, or uncomment it to import it anew".to_owned(),
+            "there is no such job; delete the line if the job was renamed or is no longer needed, and uncomment it only if no other job runs it".to_owned(),
         ));
     };
 
@@ -66,7 +66,9 @@ async fn obstacle(
     if let [node] = register::nodes(&registered)
         && destination.node != Some(node.as_str())
     {
-        return Ok(Some(format!("it runs on another node; give `--on {node}`")));
+        return Ok(Some(format!(
+            "it runs on `{node}`; if the file is a copy from there, uncomment the line to give it a job of its own, or else give `--on {node}`"
+        )));
     }
     if let Some((old, new)) = registered.schedules.first().zip(job.definition.schedules.first())
         && old.zone != new.zone

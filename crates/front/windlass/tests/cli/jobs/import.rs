@@ -43,7 +43,7 @@ fn importing_again_updates_what_was_taken_over_but_revives_nothing() {
 
     done(node.windlass(&["job", "rm", name]));
     let again = line(&node, "import crontab crontab --take-over");
-    refused(again, "there is no such job");
+    refused(again, "there is no such job; delete the line if the job was renamed");
     assert!(names(&node).is_empty());
 }
 
