@@ -3,6 +3,8 @@
 //! A schedule without a name is named by its position, which changes when another is put before it.
 //! So names alone would give its pause, its runs and its deadlines to a stranger.
 
+use std::collections::BTreeSet;
+
 use model::{ScheduleSpec, level};
 
 /// The pairs of an earlier and a later schedule that are the same.
@@ -36,13 +38,13 @@ impl Succession {
                 |(_, a), (_, b)| a.timing == b.timing,
             ];
             for is_same in likenesses {
-                pairs.add(earlier, later, is_same);
+                pairs.add(earlier, later, level, is_same);
             }
             pairs.replaces_only_one = earlier.len() == 1 && pairs.successor(0).is_none();
         }
-        pairs.add(earlier, later, |(_, a), (_, b)| a.name == b.name);
+        pairs.add(earlier, later, level, |(_, a), (_, b)| a.name == b.name);
         if pairs.replaces_only_one {
-            pairs.add(earlier, later, |_, _| true);
+            pairs.add(earlier, later, level, |_, _| true);
         }
         pairs
     }
@@ -52,13 +54,17 @@ impl Succession {
         &mut self,
         earlier: &[ScheduleSpec],
         later: &[ScheduleSpec],
+        level: u32,
         is_same: fn(Placed<'_>, Placed<'_>) -> bool,
     ) {
+        let tells_apart = level >= level::PERIODS;
         for new in later.iter().enumerate() {
             if self.predecessors[new.0].is_none() {
                 let mut free =
                     earlier.iter().enumerate().filter(|old| self.successor(old.0).is_none());
-                self.predecessors[new.0] = free.find(|old| is_same(*old, new)).map(|old| old.0);
+                let found =
+                    free.find(|old| is_same(*old, new) && !(tells_apart && is_other(*old, new)));
+                self.predecessors[new.0] = found.map(|old| old.0);
             }
         }
     }
@@ -80,6 +86,16 @@ impl Succession {
     }
 }
 
+/// Whether both their own names and their parameters differ. Then the successes of one say nothing about the other.
+fn is_other(earlier: Placed<'_>, later: Placed<'_>) -> bool {
+    let (a_position, a) = earlier;
+    let (b_position, b) = later;
+    has_explicit_name(a, a_position)
+        && has_explicit_name(b, b_position)
+        && a.name != b.name
+        && BTreeSet::from_iter(&a.params) != BTreeSet::from_iter(&b.params)
+}
+
 /// Whether the name of a schedule differs from the default, which is its number.
 fn has_explicit_name(spec: &ScheduleSpec, position: usize) -> bool {
     spec.name != (position + 1).to_string()
@@ -91,14 +107,17 @@ mod tests {
 
     use super::*;
 
-    /// Each word is `[NAME=]TIMES[@ZONE]`.
+    /// Each word is `[NAME=]TIMES[@ZONE][+REGION]`.
     fn schedules(words: &str) -> Vec<ScheduleSpec> {
         let schedule = |(at, word): (usize, &str)| {
             let position = (at + 1).to_string();
+            let mut parts = word.split('+');
+            let word = parts.next().unwrap();
+            let params = parts.map(|value| ("region".to_owned(), value.to_owned())).collect();
             let (name, rest) = word.split_once('=').unwrap_or((&position, word));
             let (times, zone) = rest.split_once('@').unwrap_or((rest, "UTC"));
             let (name, zone) = (name.to_owned(), zone.to_owned());
-            ScheduleSpec { name, zone, ..ScheduleSpec::new(Timing::cron(times)) }
+            ScheduleSpec { name, zone, params, ..ScheduleSpec::new(Timing::cron(times)) }
         };
         words.split_whitespace().enumerate().map(schedule).collect()
     }
@@ -132,6 +151,22 @@ mod tests {
         ] {
             assert_eq!(sources(earlier, later, level::ALERTS), expected, "{earlier} -> {later}");
         }
+    }
+
+    #[test]
+    fn a_schedule_with_another_name_and_other_parameters_is_new() {
+        for (earlier, later, expected) in [
+            ("x=a y=a+us", "x=a z=a+asia", "0-"),
+            ("x=a y=a+us", "x=a z=a+us", "01"),
+            ("x=a y=a+us", "x=a y=a+asia", "01"),
+            ("a", "x=a+eu y=a+us", "0-"),
+        ] {
+            assert_eq!(sources(earlier, later, level::PERIODS), expected, "{earlier} -> {later}");
+        }
+        assert_eq!(sources("x=a y=a+us", "x=a z=a+asia", level::PERIODS - 1), "01");
+
+        let only = Succession::new(&schedules("y=a+us"), &schedules("z=a+asia"), level::PERIODS);
+        assert_eq!((only.predecessor(0), only.pause_source(0)), (None, Some(0)));
     }
 
     #[test]
