@@ -3,6 +3,7 @@
 mod backfill;
 pub mod chains;
 mod moves;
+mod open_work;
 mod outlook;
 mod overrides;
 mod pins;
@@ -75,6 +76,7 @@ impl Jobs<'_> {
         check_waits(&view, &jobs)?;
         let definitions = Vec::from_iter(jobs.iter().map(|job| &job.definition));
         in_place(|| view.state.jobs().check_renames(&definitions)).map_err(Refused::invalid)?;
+        in_place(|| definitions.iter().try_for_each(|one| open_work::check_edit(&view, one)))?;
         let waits = in_place(|| {
             let mut pipeline = waits::Pipeline::new(&view, &jobs, now_ms());
             pipeline.check()?;

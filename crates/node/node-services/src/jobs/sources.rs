@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use model::definition::AlertTarget;
 use model::job::is_simple_name;
-use model::{Hinted, JobDefinition, JobId, Refused, instant};
+use model::{Hinted, JobDefinition, JobId, Refused};
 use query::View;
 use query::jobs::FoundJob;
 
-use super::JobToApply;
+use super::{JobToApply, open_work};
 
 /// Gives the jobs this source, or without one the source that each has. Returns a warning for each job.
 pub fn assign(
@@ -34,8 +34,8 @@ pub fn assign(
 }
 
 /// The registered jobs of this source and owner that are not among `jobs`. Refuses if a job
-/// that stays starts one of them, waits for one, or has waited for one that has a failed tick, and if
-/// one of them only returns to its former name.
+/// that stays starts one of them or waits for one, and if one of them has open work or only
+/// returns to its former name.
 pub fn gone(
     view: &View,
     jobs: &[JobToApply],
@@ -93,9 +93,8 @@ pub fn gone(
     }
     for found in &gone {
         let mut waiters = view.state.jobs().waiting_for(&found.id);
-        if let Some(waiter) = waiters.find(|waiter| !gone_ids.contains(waiter)) {
-            require_no_failure(found, waiter)?;
-        }
+        let waiter = waiters.find(|waiter| !gone_ids.contains(waiter));
+        open_work::check_prune(view, found, waiter)?;
     }
     Ok(gone)
 }
@@ -111,26 +110,4 @@ fn reverted_rename(id: &JobId, former: &JobId) -> Refused {
             id.name()
         ),
     ))
-}
-
-/// After a rename, `waiter` waits for a job without a past, and would run over the failed tick of the old one.
-fn require_no_failure(found: &FoundJob, waiter: &JobId) -> Result<(), Refused> {
-    let failed = found.job.schedules.iter().filter_map(|schedule| {
-        let states = schedule.tick_states();
-        let spans = schedule.failed_ticks();
-        spans.iter().rev().map(|span| span.last_ms).find(|at_ms| !states.is_manual(*at_ms))
-    });
-    let Some(at_ms) = failed.max() else { return Ok(()) };
-
-    let id = &found.id;
-    let tick = instant::rfc3339_seconds(at_ms);
-    Err(Refused::Conflict(Hinted::new(
-        format!(
-            "`{id}` would be removed, but its tick of {tick} has failed, and the job `{waiter}` has waited for it"
-        ),
-        format!(
-            "if it has a new name, add `renamed_from: {}` to that job; otherwise repair or mark the failed ticks first, which `windlass schedule ticks {id}` lists; to forget them, apply without `--prune`, and then use `windlass job rm {id}`",
-            id.name()
-        ),
-    )))
 }

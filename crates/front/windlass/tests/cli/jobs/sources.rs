@@ -1,7 +1,8 @@
 //! `apply --source`, and what `--prune` removes.
 
+use super::periods::{self, until_states};
 use super::{apply, done, line, refused, write};
-use crate::node::{Home, Node};
+use crate::node::{Home, Node, until};
 
 fn job(name: &str) -> String {
     format!("name: {name}\ntasks: [{{script: 'true'}}]")
@@ -106,4 +107,68 @@ fn a_reverted_rename_does_not_drop_a_pause() {
     done(apply_as("load", "renamed_from: orders"));
     assert_eq!(names(&node), "load");
     assert!(done(line(&node, "schedule ls")).contains("paused"));
+}
+
+/// Gives a job the source `git`. The directory `jobs` has only another job, so a prune would remove it.
+fn apply_from_git(node: &Node, text: &str) {
+    std::fs::create_dir_all(node.home().path().join("jobs")).unwrap();
+    write(node, "jobs/other.yaml", &job("other"));
+    write(node, "job.yaml", text);
+    done(line(node, "apply job.yaml --source git"));
+}
+
+/// Neither a prune nor an edit drops the schedule of `report`.
+#[track_caller]
+fn assert_report_stays(node: &Node, why: &str) {
+    refused(line(node, "apply jobs --source git --prune"), why);
+    write(node, "unscheduled.yaml", &job("report"));
+    refused(line(node, "plan unscheduled.yaml"), why);
+    refused(line(node, "apply unscheduled.yaml"), why);
+}
+
+#[test]
+fn a_schedule_with_a_stale_day_or_a_backfill_is_not_dropped() {
+    let node = periods::loaded();
+    let report = periods::job("report", "0 2 * * *", "wait_for: [load]", "yesterday", "true");
+    apply_from_git(&node, &report);
+    done(line(&node, "schedule backfill load --period 2026-03-02"));
+    until(|| super::days::states(&node, "report").contains("stale").then_some(()));
+    assert_report_stays(&node, "2026-03-03T02:00:00Z is stale");
+    done(line(&node, "schedule mark report --period 2026-03-02 --reason retired"));
+    until_states(&node, "report", "succeeded succeeded");
+
+    done(line(&node, "schedule backfill report --period 2026-03-09"));
+    assert_report_stays(&node, "2026-03-10T02:00:00Z is queued in a backfill");
+    done(line(&node, "schedule backfill report --cancel"));
+    done(line(&node, "apply jobs --source git --prune"));
+    assert_eq!(names(&node), "load other");
+}
+
+#[test]
+fn a_schedule_with_a_waiting_tick_is_dropped_only_after_a_pause() {
+    let node = Home::new().up();
+    apply(&node, "name: load\nschedule: {every: 1s}\ntasks: [{script: 'false'}]");
+    apply_from_git(&node, &(job("report") + "\nschedule: {every: 1s, wait_for: [load]}"));
+    until(|| super::days::states(&node, "report").contains("waiting").then_some(()));
+    assert_report_stays(&node, "is waiting");
+
+    done(line(&node, "schedule pause report"));
+    done(line(&node, "apply jobs --source git --prune"));
+    assert_eq!(names(&node), "load other");
+}
+
+#[test]
+fn a_watch_that_knows_keys_is_pruned_only_after_a_pause() {
+    let node = Home::new().up();
+    let load = "name: load
+params: {file: {}}
+watch: {task: list, param: file, every: 1s}
+tasks: [{name: list, script: 'echo first-key'}, {name: work, script: 'true'}]";
+    apply_from_git(&node, load);
+    until(|| done(line(&node, "trigger history load")).contains("first-key").then_some(()));
+    refused(line(&node, "apply jobs --source git --prune"), "windlass trigger pause load");
+
+    done(line(&node, "trigger pause load"));
+    done(line(&node, "apply jobs --source git --prune"));
+    assert_eq!(names(&node), "other");
 }
