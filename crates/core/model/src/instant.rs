@@ -6,6 +6,15 @@ use jiff::civil::{self, DateTime};
 /// Unix time begins here. A `jiff::Timestamp` would not do, since it ends a day before the year 9999 does.
 const EPOCH: DateTime = civil::datetime(1970, 1, 1, 0, 0, 0, 0);
 
+/// The moment that a run is for: a tick of a schedule, or the time of a request.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Moment {
+    /// Unix milliseconds.
+    pub at_ms: u64,
+    /// How far the zone of the schedule is ahead of UTC then, in seconds.
+    pub offset_s: i32,
+}
+
 /// `2026-11-20T16:50:03.123456Z`.
 pub fn rfc3339_us(us: u64) -> String {
     rfc3339_with_fraction(us / 1_000_000, us % 1_000_000, 6)

@@ -1,27 +1,55 @@
-//! Finds what a child takes from the runs above it. These end only after it, so the state has all of them.
+//! Finds what a run passes on to its children and to the jobs that its alerts start.
+//!
+//! The runs above a child end only after it, so the state has all of them. The cause of an alert may be gone, so the
+//! run that it starts keeps what it has received.
 
 use std::sync::Arc;
 
 use model::definition::Inheritance;
+use model::job::Handover;
 use model::{JobId, JobSpec, Moment, Period};
 
+use crate::jobs::JobVersion;
 use crate::state::State;
 
 impl State {
     /// What the children of a run with this job inherit.
     pub fn inheritance(&self, job: &Arc<JobSpec>) -> Inheritance {
-        let lineage = Vec::from_iter(self.lineage(job));
-        let mut sources = lineage.iter().filter_map(|job| job.source.as_deref());
-        let of_tick = sources.find(|source| source.tick_ms > 0);
-        let tick =
-            of_tick.map(|source| Moment { at_ms: source.tick_ms, offset_s: source.offset_s });
+        let Handover { moment: tick, params: mut dates } = self.handover(job, self.time_ms);
+        dates.retain(|(_, value)| Inheritance::is_date(value));
 
-        let params = lineage.iter().flat_map(|job| job.params());
-        let dates = params.filter(|(_, value)| Inheritance::is_date(value)).collect();
-
-        let registered = lineage.iter().find(|job| job.source.is_some());
-        let variables = registered.and_then(|job| self.overrides_in(job)).unwrap_or_default();
+        let registered = self.lineage(job).find(|job| job.source.is_some());
+        let variables = registered.and_then(|job| self.overrides_in(&job)).unwrap_or_default();
         Inheritance { tick, dates, variables }
+    }
+
+    /// The day and the parameters that a run with this job passes on.
+    pub fn handover(&self, job: &JobSpec, now_ms: u64) -> Handover {
+        let parent = job.graph.parent.and_then(|parent| self.run(parent.attempt.element.run));
+        let above = Vec::from_iter(parent.iter().flat_map(|parent| self.lineage(&parent.spec)));
+
+        let mut handover = Handover::default();
+        for job in above.iter().rev().map(|above| &**above).chain([job]) {
+            let params = job.params();
+            match job.source.as_deref() {
+                Some(source) if source.tick_ms > 0 => {
+                    handover.moment =
+                        Some(Moment { at_ms: source.tick_ms, offset_s: source.offset_s });
+                }
+                Some(source) => {
+                    handover.moment = source.received.moment.or(handover.moment);
+                    handover.add(source.received.params.clone());
+                    if params.iter().any(|(_, value)| Inheritance::is_date(value))
+                        && let Some(version) = self.version_of(job)
+                    {
+                        handover.follow_dates(&version.definition(), &params, now_ms);
+                    }
+                }
+                None => {}
+            }
+            handover.add(params);
+        }
+        handover
     }
 
     /// The period of a registered job that a run with this job starts; empty without one.
@@ -38,11 +66,17 @@ impl State {
         })
     }
 
-    /// The variables that a run of a registered job has from `apply --env`.
-    fn overrides_in(&self, job: &JobSpec) -> Option<Vec<(String, String)>> {
+    /// The version that a run was made from, or the current one if that is no longer kept.
+    fn version_of(&self, job: &JobSpec) -> Option<&JobVersion> {
         let registered = self.jobs.get(&JobId::new(&job.namespace, &job.name))?;
         let version = registered.version(job.source.as_ref()?.version);
-        let names = &version.unwrap_or_else(|| registered.current()).overridden_variables;
+        let version: &JobVersion = version.unwrap_or_else(|| registered.current());
+        Some(version)
+    }
+
+    /// The variables that a run of a registered job has from `apply --env`.
+    fn overrides_in(&self, job: &JobSpec) -> Option<Vec<(String, String)>> {
+        let names = &self.version_of(job)?.overridden_variables;
         // The others have them with escapes.
         let plain = job.tasks.iter().find(|task| !task.graph.reads_results())?;
         Some(plain.env.iter().filter(|(name, _)| names.contains(name)).cloned().collect())

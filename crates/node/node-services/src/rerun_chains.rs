@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use model::definition::{Alert, AlertKind, AlertTarget};
+use model::words::shell_line;
 use model::{JobId, JobSpec, Moment, TickResult, instant};
 use query::View;
 use query::jobs::FoundJob;
@@ -60,11 +61,20 @@ fn command_to_start(
         ));
     }
 
-    let moment = tick.map_or(Moment { at_ms: system::now_ms(), offset_s: 0 }, |tick| tick.moment);
-    let job = definition.instantiate(&definition.dates_from(&cause.params()), moment).ok()?;
-    let dates = definition.dates_from(&job.params());
-    let flags =
-        Vec::from_iter(dates.iter().map(|(name, value)| format!(" --param {name}={value}")));
+    let now_ms = system::now_ms();
+    let handover = view.state.handover(cause, now_ms);
+    let moment = handover.moment.unwrap_or(Moment { at_ms: now_ms, offset_s: 0 });
+    let received = handover.params_for(&definition);
+    let job = definition.instantiate(&received, moment).ok()?;
+
+    let mut params = definition.dates_from(&job.params());
+    let is_date = |name: &String| params.iter().any(|(date, _)| date == name);
+    let others = Vec::from_iter(received.into_iter().filter(|(name, _)| !is_date(name)));
+    params.extend(others);
+    let flag = |(name, value): &(String, String)| {
+        format!(" {}", shell_line(["--param", format!("{name}={value}").as_str()]))
+    };
+    let flags = Vec::from_iter(params.iter().map(flag));
     Some(format!("windlass run {id}{}", flags.concat()))
 }
 

@@ -12,6 +12,7 @@ mod references;
 mod schedule;
 mod triggers;
 
+pub use crate::instant::Moment;
 pub use crate::job::alerts::{Alert, AlertKind, AlertTarget};
 pub use crate::job::id::{InvalidId, JobId, ScheduleId};
 pub use inheritance::Inheritance;
@@ -57,15 +58,6 @@ pub struct JobDefinition {
     pub skips_default_receivers: bool,
     /// The variables that `apply --env` has set in all tasks, and those for which `--reset-env` has chosen the file's.
     pub overridden_variables: Vec<String>,
-}
-
-/// The moment that a run is for: a tick of a schedule, or the time of a request.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Moment {
-    /// Unix milliseconds.
-    pub at_ms: u64,
-    /// How far the zone of the schedule is ahead of UTC then, in seconds.
-    pub offset_s: i32,
 }
 
 impl ScheduleSpec {

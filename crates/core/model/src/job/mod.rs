@@ -77,7 +77,7 @@ pub use retry::{Conditions, FailureClass, Retries};
 pub use secret::{Secret, SecretRef};
 pub use shell::{is_shell, other_language_position, script_position};
 pub use signal::{SignalTarget, Warn, parse_signal};
-pub use source::Source;
+pub use source::{Handover, Source};
 pub use sweep::Sweep;
 pub use tally::{Tally, TooLarge};
 

@@ -1,5 +1,6 @@
 //! Where a run of a registered job comes from.
 
+use crate::instant::Moment;
 use crate::period::Period;
 
 /// The version of the registered job that a run was made from, and the tick that it is for.
@@ -17,6 +18,17 @@ pub struct Source {
     pub period: Period,
     /// The nodes that the run was aimed at; empty if it runs where its job says.
     pub nodes: Vec<String>,
+    /// What it has received from its cause, if an alert has started it.
+    pub received: Handover,
+}
+
+/// The day and the parameters that a run passes on, including those that it has received and does not use.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Handover {
+    /// The moment from which relative dates count, if a tick or a date has settled it.
+    pub moment: Option<Moment>,
+    /// The parameters by their names in lower case, each with the value of the nearest run.
+    pub params: Vec<(String, String)>,
 }
 
 impl crate::JobSpec {

@@ -1,6 +1,7 @@
 //! Conversions of what a job refers to: named secrets, and the registered job that it was made from.
 
-use model::{Period, SecretRef, Source};
+use model::job::Handover;
+use model::{Moment, Period, SecretRef, Source};
 
 use crate::job;
 
@@ -30,9 +31,22 @@ impl From<job::SecretVariable> for (String, SecretRef) {
 
 impl From<&Source> for job::Source {
     fn from(source: &Source) -> Self {
-        let Source { version, schedule, tick_ms, offset_s, period, nodes } = source.clone();
+        let Source { version, schedule, tick_ms, offset_s, period, nodes, received } =
+            source.clone();
         let Period { start_ms: period_start_ms, end_ms: period_end_ms } = period;
-        job::Source { version, schedule, tick_ms, offset_s, period_start_ms, period_end_ms, nodes }
+        let params = received.params.into_iter().map(|(name, value)| job::Variable { name, value });
+        job::Source {
+            version,
+            schedule,
+            tick_ms,
+            offset_s,
+            period_start_ms,
+            period_end_ms,
+            nodes,
+            received_ms: received.moment.map(|moment| moment.at_ms),
+            received_offset_s: received.moment.map_or(0, |moment| moment.offset_s),
+            received_params: params.collect(),
+        }
     }
 }
 
@@ -46,8 +60,15 @@ impl From<job::Source> for Source {
             period_start_ms,
             period_end_ms,
             nodes,
+            received_ms,
+            received_offset_s,
+            received_params,
         } = source;
         let period = Period { start_ms: period_start_ms, end_ms: period_end_ms };
-        Source { version, schedule, tick_ms, offset_s, period, nodes }
+        let received = Handover {
+            moment: received_ms.map(|at_ms| Moment { at_ms, offset_s: received_offset_s }),
+            params: received_params.into_iter().map(|one| (one.name, one.value)).collect(),
+        };
+        Source { version, schedule, tick_ms, offset_s, period, nodes, received }
     }
 }

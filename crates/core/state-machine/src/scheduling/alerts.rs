@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::definition::{AlertKind, AlertTarget, Overlap};
-use model::{Moment, Period, RunId, Source, TickResult, Trigger, level, text};
+use model::job::Handover;
+use model::{JobSpec, Moment, RunId, Source, TickResult, Trigger, level, text};
 use proto::record::{Undelivered, Webhook};
 
 use super::Scheduler;
@@ -191,24 +192,18 @@ impl Scheduler<'_> {
         };
         let author = self.version.alert_author(&self.definition.job.owner);
         let starts_job = targets.iter().any(|target| matches!(target, AlertTarget::Job(_)));
-        let instance =
-            starts_job.then(|| self.instantiate(PendingTick::new(tick, Trigger::Schedule)));
-        let params = instance.and_then(Result::ok).map(|job| job.params()).unwrap_or_default();
-        let period = match run {
-            Some(run) if starts_job => self.period_of(run),
-            _ => Period::default(),
+        let cause = match run {
+            Some(run) if starts_job => self.job_of_run(run),
+            _ => None,
         };
+        let period = cause.as_ref().map(|job| job.period()).unwrap_or_default();
+        let params = if starts_job { self.params_of(tick, cause.as_deref()) } else { Vec::new() };
+        let handover = Handover { moment: Some(tick), params };
 
         for target in targets {
             let job = &self.definition.job;
-            let outgoing = Outgoing {
-                message: &message,
-                job,
-                author: &author,
-                tick: Some(tick),
-                period,
-                params: &params,
-            };
+            let outgoing =
+                Outgoing { message: &message, job, author: &author, period, handover: &handover };
             let is_webhook = !matches!(target, AlertTarget::Job(_));
             match outgoing.send(self.state, self.context, &target) {
                 Ok(()) if is_webhook => {}
@@ -227,14 +222,25 @@ impl Scheduler<'_> {
         }
     }
 
-    /// The period of a run that is live, or has just ended.
-    fn period_of(&self, run: RunId) -> Period {
+    /// The parameters of a tick: those of its run, to which a backfill or a rerun may have given others.
+    fn params_of(&self, tick: Moment, run: Option<&JobSpec>) -> Vec<(String, String)> {
+        let is_of_tick =
+            |job: &&JobSpec| job.source.as_ref().is_some_and(|source| source.tick_ms == tick.at_ms);
+        if let Some(job) = run.filter(is_of_tick) {
+            return job.params();
+        }
+        let instance = self.instantiate(PendingTick::new(tick, Trigger::Schedule));
+        instance.map(|job| job.params()).unwrap_or_default()
+    }
+
+    /// The job of a run, which may have ended in this batch.
+    fn job_of_run(&self, run: RunId) -> Option<Arc<JobSpec>> {
         let if_ended = |event: &Event| match event {
             Event::RunEnded { run: ended, last, .. } if *ended == run => Some(Arc::clone(last)),
             _ => None,
         };
         let ended = || self.context.events.iter().rev().find_map(if_ended);
-        self.state.run(run).or_else(ended).map(|found| found.spec.period()).unwrap_or_default()
+        self.state.run(run).or_else(ended).map(|found| Arc::clone(&found.spec))
     }
 
     /// Remembers that an alert has not reached its receiver, until a later one does.

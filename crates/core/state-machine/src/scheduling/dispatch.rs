@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use model::definition::{Alert, AlertKind, AlertTarget};
+use model::definition::{Alert, AlertKind, AlertTarget, Inheritance};
+use model::job::Handover;
 use model::job::alerts::{AlertAuthor, CHAIN_MAX};
 use model::{
     Actor, Cause, JobDefinition, JobId, JobSpec, Moment, Period, RunId, SecretRef, Source,
@@ -27,12 +28,10 @@ pub(super) struct Outgoing<'a> {
     /// The job that it is about.
     pub(super) job: &'a JobSpec,
     pub(super) author: &'a AlertAuthor,
-    /// The tick that it is about, if any.
-    pub(super) tick: Option<Moment>,
     /// The period of the run that it is about; empty without one.
     pub(super) period: Period,
-    /// The parameters of that tick, or of its run.
-    pub(super) params: &'a [(String, String)],
+    /// What that run, or else the tick that it is about, passes on to a job.
+    pub(super) handover: &'a Handover,
 }
 
 /// Raises the alerts that a run has itself.
@@ -109,15 +108,16 @@ pub(super) fn raise(
             owner: job.owner.clone(),
             ..Webhook::default()
         };
-        let source = job.source.as_deref().filter(|source| source.tick_ms > 0);
-        let tick = source.map(|source| Moment { at_ms: source.tick_ms, offset_s: source.offset_s });
+        let handover = match alert.target {
+            AlertTarget::Job(_) => state.handover(job, context.now_ms),
+            _ => Handover::default(),
+        };
         let outgoing = Outgoing {
             message: &message,
             job,
             author: &alert.author,
-            tick,
             period: job.period(),
-            params: &job.params(),
+            handover: &handover,
         };
         // `send` has already recorded any failure.
         let _ = outgoing.send(state, context, &alert.target);
@@ -146,9 +146,8 @@ pub(crate) fn job_failed(
         message: &message,
         job,
         author,
-        tick: None,
         period: Period::default(),
-        params: &[],
+        handover: &Handover::default(),
     };
 
     let failed = definition.alerts().filter(|(_, alert)| alert.on == AlertKind::Failed);
@@ -273,13 +272,16 @@ impl Outgoing<'_> {
         let version = target.ok_or_else(|| format!("`{owner}` has no job `{id}`"))?.current();
         let now = Moment { at_ms: context.now_ms, offset_s: 0 };
         let definition = version.definition();
-        let (moment, dates) = if context.level >= level::ALERTS_OF_DAYS {
-            (self.tick.unwrap_or(now), definition.dates_from(self.params))
-        } else {
-            (now, Vec::new())
-        };
-        let job = definition.instantiate_as(context.edition(), &dates, moment);
-        let mut job = job.map_err(|_| format!("`{id}` needs values for its parameters"))?;
+        let has_level = context.level >= level::ALERTS_OF_DAYS;
+        let received = if has_level { self.received()? } else { Handover::default() };
+        let params = received.params_for(&definition);
+        let job =
+            definition.instantiate_as(context.edition(), &params, received.moment.unwrap_or(now));
+        let mut job = job.map_err(|faults| match faults.first() {
+            // The problem would quote the value, to people who may not see it.
+            Some(fault) if has_level => format!("`{id}` gets no value that fits `{}`", fault.field),
+            _ => format!("`{id}` needs values for its parameters"),
+        })?;
         if context.level >= level::ALERTS {
             self.check_rights(state, id, &job)?;
         }
@@ -288,6 +290,7 @@ impl Outgoing<'_> {
         job.source = Some(Box::new(Source {
             version: version.number,
             period: self.period,
+            received,
             ..Source::default()
         }));
         state.pass_on_aim(self.job, &mut job);
@@ -298,6 +301,18 @@ impl Outgoing<'_> {
         }
         new_run::create(state, context, job);
         Ok(())
+    }
+
+    /// What a started job receives. It has the rights of its own author, so another owner's run gives it only dates.
+    fn received(&self) -> Result<Handover, String> {
+        let mut received = self.handover.clone();
+        if self.job.owner != self.author.owner {
+            received.params.retain(|(_, value)| Inheritance::is_date(value));
+        }
+        if received.bytes() > Handover::BYTES_MAX {
+            return Err("the parameters to pass on are larger than 1 MiB".to_owned());
+        }
+        Ok(received)
     }
 
     /// Checks that the author of the alert could start the job, which somebody with more rights may

@@ -161,7 +161,7 @@ impl Scheduler<'_> {
             tick_ms: pending.tick.at_ms,
             offset_s: if self.context.level >= level::PERIODS { pending.tick.offset_s } else { 0 },
             period: pending.period,
-            nodes: Vec::new(),
+            ..Source::default()
         };
         let mut job = with_authors_rights(self.state, &self.version, job, source)?;
         if pending.trigger == Trigger::Manual && self.context.level >= level::SAFE_DEFAULTS {

@@ -1,7 +1,7 @@
 //! The days of a job that the ticks of another one start.
 
 use model::definition::{Alert, AlertKind, AlertTarget, ParamSpec, ParamType};
-use model::{JobSpec, RunId};
+use model::{JobDefinition, JobSpec, RunId, Source};
 use proptest::prelude::*;
 use proto::record::{SubmitJob, command::Kind};
 
@@ -52,8 +52,107 @@ fn a_recovery_names_the_days_that_have_failed() {
     );
 }
 
+/// A job that starts the `next` one. A parameter is a date if its default is a relative one.
+fn link(name: &str, params: &[(&str, &str)], next: Option<&str>) -> JobDefinition {
+    let param = |&(name, default): &(&str, &str)| ParamSpec {
+        name: name.into(),
+        kind: if default.ends_with("day") { ParamType::Date } else { ParamType::String },
+        default: Some(default.into()),
+        choices: Vec::new(),
+        description: String::new(),
+    };
+    let mut link = JobDefinition { params: params.iter().map(param).collect(), ..job(name) };
+    let start = |next: &str| Alert::new(AlertKind::Succeeded, AlertTarget::Job(job(next).id()));
+    link.job.alerts.extend(next.map(start));
+    link
+}
+
+/// Applies these jobs, and starts the first one by hand.
+fn start_chain(links: &[JobDefinition], owner: &str, given: &[(&str, &str)]) -> World {
+    let mut world = World::with_node();
+    for link in links.iter().rev() {
+        world.accept(apply(link));
+    }
+
+    let given =
+        Vec::from_iter(given.iter().map(|&(name, value)| (name.to_owned(), value.to_owned())));
+    let mut spec = links[0].instantiate(&given, model::Moment::default()).unwrap();
+    for alert in &mut spec.alerts {
+        alert.author.owner = "ann".into();
+    }
+    spec.owner = owner.into();
+    spec.source = Some(Box::new(Source { version: 1, ..Source::default() }));
+    world.accept(Kind::SubmitJob(SubmitJob {
+        job: proto::encode_job(&spec),
+        ..SubmitJob::default()
+    }));
+    world
+}
+
+/// Lets the latest run succeed, and returns the parameters of the one that it starts.
+fn hop(world: &mut World) -> Vec<String> {
+    let run = world.state.last_run().0;
+    world.end(run, SUCCESS);
+    let started = restored(&world.state, 100).run(RunId(run + 1)).unwrap().spec.params();
+    let mut params = Vec::from_iter(started.iter().map(|(name, value)| format!("{name}={value}")));
+    params.sort();
+    params
+}
+
+#[test]
+fn a_tick_reaches_the_end_of_a_chain_and_the_children_on_its_way() {
+    let alert = Alert::new(AlertKind::Succeeded, AlertTarget::Job(job("b").id()));
+    let mut world = World::with_job(&nightly(|schedule| schedule.alerts = vec![alert]));
+    world.accept(apply(&link("c", &[("day", "yesterday")], None)));
+    world.accept(apply(&link("b", &[], Some("c"))));
+    world.tick([2 * DAY_S]);
+    hop(&mut world);
+
+    let inherited = world.state.inheritance(&world.state.run(RunId(2)).unwrap().spec);
+    assert_eq!(inherited.tick.map(|tick| tick.at_ms), Some(2 * DAY_S * 1_000));
+    assert_eq!(hop(&mut world), ["day=1970-01-02"]);
+}
+
+#[test]
+fn a_chain_works_on_the_date_that_was_given_by_hand() {
+    let links = [
+        link("a", &[("day", "today")], Some("b")),
+        link("b", &[], Some("c")),
+        link("c", &[("dt", "yesterday"), ("upto", "today")], None),
+    ];
+    let mut world = start_chain(&links, "ann", &[("day", "2026-11-12")]);
+    hop(&mut world);
+    assert_eq!(hop(&mut world), ["dt=2026-11-11", "upto=2026-11-12"]);
+}
+
+#[test]
+fn a_value_that_does_not_fit_refuses_the_start() {
+    let mut next = link("b", &[("region", "eu")], None);
+    next.params[0].choices = vec!["eu".into()];
+    let links = [link("a", &[("region", "eu")], Some("b")), next];
+    let mut world = start_chain(&links, "ann", &[("region", "us")]);
+    world.accept(set_default("ops", true));
+    world.end(1, SUCCESS);
+
+    assert_eq!(world.state.last_run(), RunId(1));
+    assert!(world.state.webhooks().after(0).any(|one| one.summary.contains("could not start")));
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 50, ..ProptestConfig::default() })]
+
+    #[test]
+    fn a_parameter_passes_along_a_chain_of_one_owner(has_it in any::<bool>(), is_owner in any::<bool>()) {
+        let region = [("region", "eu")];
+        let links = [
+            link("a", &region, Some("b")),
+            link("b", &region[..usize::from(has_it)], Some("c")),
+            link("c", &region, None),
+        ];
+        let mut world = start_chain(&links, if is_owner { "ann" } else { "bob" }, &[("region", "us")]);
+        hop(&mut world);
+        prop_assert_eq!(hop(&mut world), [if is_owner { "region=us" } else { "region=eu" }]);
+    }
 
     #[test]
     fn a_day_counts_as_failed_until_any_run_of_it_succeeds(

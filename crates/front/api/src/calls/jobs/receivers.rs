@@ -79,7 +79,7 @@ impl Receivers<'_> {
             ),
             Some(target) if target.params.iter().any(|param| param.default.is_none()) => {
                 format!(
-                    "the job `{id}` has a parameter without a default, which an alert cannot give"
+                    "the job `{id}` has a parameter without a default; add one, which applies unless the cause of the alert has a parameter of that name"
                 )
             }
             // A job of the same request is checked as that.

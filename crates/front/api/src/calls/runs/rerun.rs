@@ -143,7 +143,8 @@ impl Service {
         params.retain(|(name, _)| given.iter().all(|one| one.name != *name));
         params.extend(given.into_iter().map(|one| (one.name, one.value)));
         let at_ms = if source.tick_ms > 0 { source.tick_ms } else { system::now_ms() };
-        let moment = timetable::moment(&found.definition, at_ms);
+        let moment =
+            source.received.moment.unwrap_or_else(|| timetable::moment(&found.definition, at_ms));
         let mut job = self.instance(caller, &found, &params, moment).await?;
         job.source = Some(Box::new(Source { version: found.version.number, ..source.clone() }));
         crate::calls::jobs::aim(caller, &view, &mut job, &aim_of(old))?;
