@@ -29,6 +29,9 @@ pub(crate) fn warnings(view: &View, old: &JobSpec, new: &JobSpec) -> Vec<String>
     let repaired = Tick::of(view, new).filter(Tick::needs_repair);
     started.extend(repaired.iter().flat_map(Tick::followers));
 
+    let [expected, started] = [expected, started].map(|ids| {
+        BTreeSet::from_iter(ids.iter().map(|id| view.state.jobs().current_id(id, &old.owner)))
+    });
     let warning = |id: &JobId| {
         let command = command_to_start(view, id, new, tick.as_ref())?;
         Some(format!("this rerun does not start `{id}`; after its success, `{command}` does"))

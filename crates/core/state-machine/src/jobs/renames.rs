@@ -34,6 +34,20 @@ impl Jobs {
         self.iter().find(|(_, job)| was_it(job)).map(|(id, _)| id.clone())
     }
 
+    /// The id that an owner's job has now: another one if it is not registered, and a job says that it is renamed
+    /// from it. Unlike [`Jobs::new_name_of`], this also finds a job without schedules.
+    pub fn current_id(&self, id: &JobId, owner: &str) -> JobId {
+        if self.get(id).is_some() {
+            return id.clone();
+        }
+        let was_it = |job: &RegisteredJob| {
+            let mut versions = job.versions.first().into_iter().chain([job.current()]);
+            *job.owner == *owner
+                && versions.any(|version| version.definition().former_id().as_ref() == Some(id))
+        };
+        self.iter().find(|(_, job)| was_it(job)).map_or(id, |(new, _)| new).clone()
+    }
+
     /// Says why these jobs cannot be applied together, if a rename would lose a run or leave a name dangling.
     pub fn check_renames(&self, definitions: &[&JobDefinition]) -> Result<(), String> {
         let ids = BTreeSet::from_iter(definitions.iter().map(|definition| definition.id()));

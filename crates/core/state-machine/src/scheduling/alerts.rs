@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use model::definition::{AlertKind, AlertTarget, Overlap};
 use model::job::Handover;
-use model::{JobSpec, Moment, RunId, Source, TickResult, Trigger, level, text};
+use model::{JobId, JobSpec, Moment, RunId, Source, TickResult, Trigger, level, text};
 use proto::record::{Undelivered, Webhook};
 
 use super::Scheduler;
@@ -139,10 +139,15 @@ impl Scheduler<'_> {
 
         let kind = AlertKind::Succeeded;
         let mut jobs = self.receivers(kind);
-        jobs.retain(|target| {
-            matches!(target, AlertTarget::Job(_))
-                && !last.spec.alerts.iter().any(|own| own.on == kind && own.target == *target)
-        });
+        let is_own = |id: &JobId| {
+            last.spec.alerts.iter().any(|own| match &own.target {
+                AlertTarget::Job(named) if own.on == kind => {
+                    self.state.jobs.current_id(named, &own.author.owner) == *id
+                }
+                _ => false,
+            })
+        };
+        jobs.retain(|target| matches!(target, AlertTarget::Job(id) if !is_own(id)));
         let tick = Moment { at_ms: source.tick_ms, offset_s: source.offset_s };
         self.send(jobs, kind, tick, Some(run), format!("run {run} succeeded"));
     }

@@ -170,6 +170,13 @@ impl Outgoing<'_> {
         context: &mut Context,
         target: &AlertTarget,
     ) -> Result<(), String> {
+        // The alerts of an older run may name a job that has been renamed since.
+        let target = match target {
+            AlertTarget::Job(id) if context.level >= level::ALERTS_OF_DAYS => {
+                &AlertTarget::Job(state.jobs.current_id(id, &self.author.owner))
+            }
+            _ => target,
+        };
         let has_level = context.level >= level::ALERTS;
         let webhook = Webhook {
             url: target.receiver(),

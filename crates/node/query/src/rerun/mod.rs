@@ -8,14 +8,12 @@ mod images;
 mod overtaken;
 mod params;
 mod past;
-mod renamed;
 
 pub use changed::is_removed;
 use history::History;
 use model::{ItemList, JobGraph, JobSpec, RangeSet, Refused, TaskPosition, TaskState, Topology};
 pub(crate) use past::{FinalStates, Past};
 use proto::record;
-pub use renamed::current_id;
 use state_machine::TaskResults;
 
 use crate::Resolved;

@@ -138,6 +138,15 @@ fn a_value_that_does_not_fit_refuses_the_start() {
     assert!(world.state.webhooks().after(0).any(|one| one.summary.contains("could not start")));
 }
 
+#[test]
+fn an_older_run_starts_a_job_that_was_renamed_since() {
+    let mut world = start_chain(&[link("a", &[], Some("b")), link("b", &[], None)], "ann", &[]);
+    let renamed = JobDefinition { renamed_from: "b".into(), ..job("c") };
+    world.accept(apply_all(vec![to_apply(&renamed), to_apply(&link("a", &[], Some("c")))]));
+    hop(&mut world);
+    assert_eq!(world.state.run(RunId(2)).unwrap().spec.name, "c");
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 50, ..ProptestConfig::default() })]
 

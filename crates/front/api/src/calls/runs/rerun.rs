@@ -132,12 +132,11 @@ impl Service {
             )));
         };
         let view = self.handle.state().view().await?;
+        let mut id = JobId::new(&old.namespace, &old.name);
         // The versions from before a rename are gone.
-        let id = if is_latest {
-            query::rerun::current_id(&view, old)
-        } else {
-            JobId::new(&old.namespace, &old.name)
-        };
+        if is_latest {
+            id = view.state.jobs().current_id(&id, &old.owner);
+        }
         let found = self.handle.jobs().find(&id, (!is_latest).then_some(source.version)).await?;
         let mut params = found.definition.params_in(old);
         params.retain(|(name, _)| given.iter().all(|one| one.name != *name));
