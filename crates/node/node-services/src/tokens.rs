@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use model::job::limits::NAME_BYTES_MAX;
 use model::role::NODE_USER;
-use model::{Cause, Details, Hinted, Missing, Narrowing, Refused, Role};
+use model::{Cause, Details, Hinted, JobId, Missing, Narrowing, Refused, Role};
 use node_base::random::random_bytes;
 use node_base::secrets::Secrets;
 use node_base::task_token;
@@ -23,6 +23,7 @@ use sha2::{Digest, Sha256};
 use state_machine::{Answer, State, Token};
 use system::now_ms;
 
+use super::jobs::chains;
 use super::token_uses::TokenUses;
 
 /// The prefix of every token.
@@ -197,6 +198,7 @@ impl Tokens<'_> {
         let mut paused =
             system::blocking::in_place(|| self.state.applied_view().state.paused_by(&revoke));
         paused.truncate(PAUSED_MAX);
+        let chained = system::blocking::in_place(|| self.chained_jobs_of(&found));
         if !is_dry_run {
             match self.committer.commit(revoke).await? {
                 Answer::TokenRevoked => {}
@@ -205,7 +207,17 @@ impl Tokens<'_> {
             // Requests are authenticated against the view, so wait until it includes the revocation.
             self.state.view().await?;
         }
-        Ok(api::RevokeTokenResponse { token: Some(self.status(&found)), paused })
+        Ok(api::RevokeTokenResponse { token: Some(self.status(&found)), paused, chained })
+    }
+
+    /// The jobs that alerts start with the rights of this token.
+    fn chained_jobs_of(&self, token: &Token) -> Vec<String> {
+        let view = self.state.applied_view();
+        let is_author = |id: &&JobId| {
+            view.state.jobs().get(id).is_some_and(|job| *job.current().token == *token.id)
+        };
+        let started = chains::all_started(&view);
+        started.iter().filter(is_author).take(PAUSED_MAX).map(ToString::to_string).collect()
     }
 
     /// Which text of which token this is, if it is one that works.

@@ -253,6 +253,14 @@ impl Outgoing<'_> {
         }
 
         if let Some((definition, _)) = &refused {
+            // They must not get the error's text, but this reason quotes nothing.
+            let lacks_author =
+                state.jobs.get(id).is_some_and(|job| !state.is_authorized(job.current()));
+            let outline = if lacks_author {
+                format!("{outline}: its author's token or rule is no longer valid; apply it again")
+            } else {
+                outline
+            };
             default_receivers::job_failed(state, context, definition, outline);
         } else if let Some((definition, _)) = cause.as_ref().filter(|_| receivers.is_empty()) {
             default_receivers::job_is_missing(state, context, definition, outline);

@@ -222,6 +222,14 @@ async fn revoke(client: &mut Client, args: RevokeArgs) -> Result<u8, Failure> {
     let is = if dry_run { "would be" } else { "is" };
     out::line(format!("{} ({}) {is} revoked", token.name, token.id))?;
     note_paused(&gone.paused, dry_run);
+    if !gone.chained.is_empty() {
+        let verb = if dry_run { "could" } else { "can" };
+        let note = Hinted::new(
+            format!("alerts {verb} no longer start {}", gone.chained.join(", ")),
+            "they can again when somebody with permission applies those jobs",
+        );
+        out::note(note.to_string());
+    }
     Ok(0)
 }
 

@@ -12,6 +12,7 @@ pub mod sources;
 mod waits;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::OnceLock;
 
 use model::definition::{AlertTarget, Timing, limits};
 use model::job::Fault;
@@ -114,6 +115,7 @@ impl Jobs<'_> {
             }
         };
 
+        let chained = OnceLock::new();
         let mut answers = Vec::new();
         for ((job, version), waits) in jobs.iter().zip(versions).zip(waits) {
             let id = job.definition.id();
@@ -133,7 +135,7 @@ impl Jobs<'_> {
             applied.warnings.extend(gpu_slices::warning(&view.state, &job.definition.job));
             if !version.changed {
                 let own_token = committer.source().unwrap_or_default().token;
-                applied.warnings.extend(other_author(&view, &id, &own_token));
+                applied.warnings.extend(other_author(&view, &id, &own_token, &chained));
             }
             // A plan names the quota's refusal among the obstacles of each task.
             if is_dry_run {
@@ -317,19 +319,33 @@ fn ignored_rename(view: &View, definition: &JobDefinition) -> Option<String> {
     ))
 }
 
-/// A warning if the schedules of a job depend on another token than the caller's.
-fn other_author(view: &View, id: &JobId, own_token: &str) -> Option<String> {
-    let job = view.state.jobs().get(id).filter(|job| job.has_ticks_to_come())?;
-    let author = Some(&*job.current().token).filter(|author| *author != own_token)?;
+/// A warning if the schedules of a job, or its starts by alerts, depend on another token than the caller's.
+fn other_author(
+    view: &View,
+    id: &JobId,
+    own_token: &str,
+    chained: &OnceLock<BTreeSet<JobId>>,
+) -> Option<String> {
+    let job = view.state.jobs().get(id)?;
+    let author =
+        Some(&*job.current().token).filter(|author| !author.is_empty() && *author != own_token)?;
+    let effect = if job.has_ticks_to_come() {
+        "its schedules pause"
+    } else if chained.get_or_init(|| chains::all_started(view)).contains(id) {
+        "alerts can no longer start it"
+    } else {
+        return None;
+    };
+
     if let Some(person) = view.state.access().person(author) {
         let who = crate::access::actor(person);
         return Some(format!(
-            "`{id}` is unchanged, so it keeps the rights of `{who}`, and its schedules pause when that user loses them; apply it again then"
+            "`{id}` is unchanged, so it keeps the rights of `{who}`, and {effect} when that user loses them; apply it again then"
         ));
     }
     let token = view.state.tokens().get(author)?;
     Some(format!(
-        "`{id}` is unchanged, so it keeps the rights of the token `{0}`, and its schedules pause when that token expires or is revoked; apply it again then, or keep the token and replace its value with `windlass token rotate {0}`",
+        "`{id}` is unchanged, so it keeps the rights of the token `{0}`, and {effect} when that token expires or is revoked; apply it again then, or keep the token and replace its value with `windlass token rotate {0}`",
         token.name
     ))
 }

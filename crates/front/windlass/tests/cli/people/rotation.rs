@@ -55,6 +55,27 @@ fn apply_and_revoke_name_what_hangs_on_a_token() {
 }
 
 #[test]
+fn apply_and_revoke_name_the_jobs_that_alerts_start() {
+    let node = Home::new().up();
+    for name in ["old", "new"] {
+        token(&node, name, "--role submitter --run-as @node --owner ops");
+    }
+    let tasks = "tasks: [{script: echo, cwd: /}]";
+    let publish = format!("{{name: publish, {tasks}}}");
+    apply_with(&node, "old", &publish);
+    apply_with(
+        &node,
+        "new",
+        &format!("{{name: load, on: {{succeeded: {{job: publish}}}}, {tasks}}}"),
+    );
+
+    let unchanged = apply_with(&node, "new", &publish);
+    assert!(unchanged.contains("alerts can no longer start it when that token"), "{unchanged}");
+    let revoked = said(node.windlass(&words("token revoke old", "")));
+    assert!(revoked.contains("alerts can no longer start publish"), "{revoked}");
+}
+
+#[test]
 fn a_token_that_expires_soon_under_a_schedule_needs_a_person() {
     let node = Home::new().up();
     token(&node, "ci", "--role submitter --run-as @node --expires 3d");
