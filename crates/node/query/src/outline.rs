@@ -4,9 +4,10 @@
 
 use std::sync::Arc;
 
+use model::job::Handover;
 use model::{
     Cause, Ending, JobDefinition, JobSpec, NotStarted, Observer, Outcome, ScheduleSpec, Sight,
-    Sweep, TaskGraph, TaskSpec,
+    Source, Sweep, TaskGraph, TaskSpec,
 };
 use proto::api;
 use proto::job::{Because, Schedule};
@@ -142,6 +143,10 @@ fn job(job: &JobSpec, sight: Sight) -> JobSpec {
         ..TaskSpec::new(Vec::new())
     };
 
+    // What a chained run has received are the parameters of other runs.
+    let source =
+        |source: &Source| Box::new(Source { received: Handover::default(), ..source.clone() });
+
     JobSpec {
         namespace: job.namespace.clone(),
         owner: job.owner.clone(),
@@ -149,7 +154,7 @@ fn job(job: &JobSpec, sight: Sight) -> JobSpec {
         actor: job.actor.clone(),
         name: job.name.clone(),
         description: if sight == Sight::Use { job.description.clone() } else { String::new() },
-        source: job.source.clone(),
+        source: job.source.as_deref().map(source),
         graph: job.graph.clone(),
         tasks: job.tasks.iter().map(task).collect(),
         ..JobSpec::default()
@@ -421,5 +426,17 @@ mod tests {
     fn hidden_output_keeps_its_size() {
         let outcome = Outcome { output_bytes: 6, ..Outcome::from_ending(Ending::Gone) };
         assert_eq!(outcome.outline(Sight::Outline).output_bytes, 6);
+    }
+
+    #[test]
+    fn a_chained_run_hides_the_parameters_that_it_has_received() {
+        let params = vec![("customer".to_owned(), "acme".to_owned())];
+        let received = Handover { moment: None, params };
+        let source = Source { version: 3, received, ..Source::default() };
+        let whole = JobSpec { source: Some(Box::new(source)), ..JobSpec::default() };
+
+        let outline = job(&whole, Sight::Use);
+
+        assert_eq!(outline.source.as_deref(), Some(&Source { version: 3, ..Source::default() }));
     }
 }
