@@ -23,7 +23,6 @@ use sha2::{Digest, Sha256};
 use state_machine::{Answer, State, Token};
 use system::now_ms;
 
-use super::jobs::chains;
 use super::token_uses::TokenUses;
 
 /// The prefix of every token.
@@ -216,7 +215,7 @@ impl Tokens<'_> {
         let is_author = |id: &&JobId| {
             view.state.jobs().get(id).is_some_and(|job| *job.current().token == *token.id)
         };
-        let started = chains::all_started(&view);
+        let started = query::chains::all_started(&view);
         started.iter().filter(is_author).take(PAUSED_MAX).map(ToString::to_string).collect()
     }
 

@@ -7,6 +7,7 @@
 
 mod after;
 mod assigned;
+pub mod chains;
 #[cfg(test)]
 mod cost_tests;
 mod criu;

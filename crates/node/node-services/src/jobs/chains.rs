@@ -4,9 +4,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::definition::AlertTarget;
 use model::{Hinted, JobDefinition, JobId, Refused};
 use query::View;
+use query::chains::started_by;
 use query::jobs::FoundJob;
 
 use super::JobToApply;
@@ -63,22 +63,6 @@ pub fn check(view: &View, jobs: &[JobToApply], gone: &[FoundJob]) -> Result<(), 
         }
     }
     Ok(())
-}
-
-/// The jobs that the alerts of registered jobs start. It reads all definitions.
-pub(crate) fn all_started(view: &View) -> BTreeSet<JobId> {
-    let mut started = BTreeSet::new();
-    for (_, job) in view.state.jobs().iter() {
-        started.extend(started_by(&job.current().definition()).cloned());
-    }
-    started
-}
-
-fn started_by(definition: &JobDefinition) -> impl Iterator<Item = &JobId> {
-    definition.alerts().filter_map(|(_, alert)| match &alert.target {
-        AlertTarget::Job(id) => Some(id),
-        _ => None,
-    })
 }
 
 fn would_not_wait(cause: &JobId, started: &JobId, upstream: &JobId) -> Refused {

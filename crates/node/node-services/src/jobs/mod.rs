@@ -331,7 +331,7 @@ fn other_author(
         Some(&*job.current().token).filter(|author| !author.is_empty() && *author != own_token)?;
     let effect = if job.has_ticks_to_come() {
         "its schedules pause"
-    } else if chained.get_or_init(|| chains::all_started(view)).contains(id) {
+    } else if chained.get_or_init(|| query::chains::all_started(view)).contains(id) {
         "alerts can no longer start it"
     } else {
         return None;
