@@ -90,6 +90,11 @@ pub(crate) fn timers(state: &State) -> Timers {
                     timers.entry(timer(at_ms, kind)).or_default();
                 }
             }
+
+            // After its first wait, a task on each node goes on looking for absent nodes.
+            if ready_ms + absent_wait_ms <= state.time_ms() && task.absence_ms > state.time_ms() {
+                timers.entry(timer(task.absence_ms, TaskTimer::Absence)).or_default();
+            }
         }
     }
     timers
