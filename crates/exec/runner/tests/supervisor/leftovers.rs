@@ -4,6 +4,7 @@ use std::fs::File;
 use std::process::Command;
 
 use model::{Ending, Outcome, StopCause, TaskSpec};
+use proto::supervisor::from_supervisor::Kind as Event;
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::kinds::kinds;
@@ -97,20 +98,27 @@ fn a_cancel_ends_leftover_processes_at_once() {
     check_ended(0, |node| node.stop(1, StopCause::Cancel));
 }
 
+/// Does `act` while the supervisor is stopped by a signal.
+fn while_frozen(node: &mut Node, act: impl FnOnce(&mut Node)) {
+    let supervisor = Pid::from_raw(supervisor_pid(node) as i32).unwrap();
+    kill_process(supervisor, Signal::STOP).unwrap();
+    let stat = format!("/proc/{}/stat", supervisor.as_raw_pid());
+    wait_until("it is frozen", || std::fs::read_to_string(&stat).unwrap().contains(") T "));
+    act(node);
+    kill_process(supervisor, Signal::CONT).unwrap();
+}
+
 #[test]
 fn a_stop_that_is_read_before_the_exit_is_not_its_cause() {
     for kind in kinds() {
         let mut node = Node::with(Some(kind), 4000);
         let spec = script(&node, "until [ -e FILE ]; do :; done");
         let main = node.started(&spec, 1);
-        let supervisor = Pid::from_raw(supervisor_pid(&node) as i32).unwrap();
-        kill_process(supervisor, Signal::STOP).unwrap();
-        let stat = format!("/proc/{}/stat", supervisor.as_raw_pid());
-        wait_until("it is frozen", || std::fs::read_to_string(&stat).unwrap().contains(") T "));
-        node.stop(1, StopCause::Cancel);
-        File::create(node.path("file")).unwrap();
-        wait_until("the main process has ended", || !is_alive(main));
-        kill_process(supervisor, Signal::CONT).unwrap();
+        while_frozen(&mut node, |node| {
+            node.stop(1, StopCause::Cancel);
+            File::create(node.path("file")).unwrap();
+            wait_until("the main process has ended", || !is_alive(main));
+        });
         let outcome = node.end(1);
         assert_eq!((&outcome.ending, outcome.stopped), (&DONE, None), "{kind}");
     }
@@ -151,6 +159,32 @@ fn complete_output_is_reported_while_background_processes_run() {
         let mut node = Node::with(Some(kind), 4000);
         let spec = waiting_script(&node, "echo down; sleep 1000 > /dev/null 2>&1 &");
         node.start(&spec, &[1]);
+        node.receive_until("it has printed", |node| node.started.values().any(|it| it.has_printed));
+        node.stop(1, StopCause::Cancel);
+        assert_eq!(node.end(1).stopped, Some(StopCause::Cancel), "{kind}");
+    }
+}
+
+#[test]
+fn output_that_is_closed_before_the_exit_is_reported_as_complete() {
+    for kind in kinds() {
+        let mut node = Node::with(Some(kind), 4000);
+        let wait_for = |file| format!("until [ -e FILE{file} ]; do sleep 0.01; done");
+        let (frozen, read) = (wait_for("-frozen"), wait_for("-read"));
+        let text =
+            format!("{frozen}; echo down; exec > /dev/null 2>&1; : > FILE; {read}; sleep 1000 &");
+        let spec = waiting_script(&node, &text);
+        node.started(&spec, 1);
+
+        // The output and its end are one event for a supervisor that is frozen meanwhile.
+        while_frozen(&mut node, |node| {
+            File::create(node.path("file-frozen")).unwrap();
+            wait_until("the output is closed", || node.path("file").exists());
+        });
+        let is_output = |event: &Event| matches!(event, Event::Output(_));
+        node.receive_until("the output is read", |node| node.received.iter().any(is_output));
+        File::create(node.path("file-read")).unwrap();
+
         node.receive_until("it has printed", |node| node.started.values().any(|it| it.has_printed));
         node.stop(1, StopCause::Cancel);
         assert_eq!(node.end(1).stopped, Some(StopCause::Cancel), "{kind}");

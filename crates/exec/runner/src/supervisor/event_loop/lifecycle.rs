@@ -177,6 +177,7 @@ impl EventLoop {
         running.overdue = overdue;
         let attempt = running.attempt;
         let waits_for_file = wait.is_some() && running.termination.waits_for_file();
+        let is_in_background = running.termination.is_in_background();
         match wait {
             Some(at) => {
                 let wake = at.into_iter().chain(running.next_timeout()).min();
@@ -185,7 +186,11 @@ impl EventLoop {
             }
             None => self.wait_for_pipes(key, now),
         }
-        self.report_printed(key);
+        if is_in_background {
+            // A pipe's end has no event of its own if it came with the last output.
+            self.read_pipes(key);
+            self.report_printed(key);
+        }
         self.set_waits_for_file(attempt, waits_for_file);
         if changed {
             self.check_unkillable();
@@ -236,9 +241,7 @@ impl EventLoop {
     /// The tree is gone. The attempt ends when its pipes are closed, or after a while if a process
     /// outside of the tree keeps them open.
     fn wait_for_pipes(&mut self, key: usize, now: u64) {
-        for pipe_index in 0..2 {
-            self.read_pipe(key, pipe_index);
-        }
+        self.read_pipes(key);
         let Some(running) = self.running.get(key) else { return };
         let until = *running.pipes_deadline.get_or_insert(now + PIPES_US);
         // What is left in a closed pipe waits for room, however long that takes.

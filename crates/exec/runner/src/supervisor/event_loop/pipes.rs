@@ -41,6 +41,13 @@ impl EventLoop {
         pipes_watched
     }
 
+    /// Reads the available output of both streams.
+    pub(super) fn read_pipes(&mut self, key: usize) {
+        for pipe_index in 0..2 {
+            self.read_pipe(key, pipe_index);
+        }
+    }
+
     /// Reads the available output, up to [`READ_MAX`].
     pub(super) fn read_pipe(&mut self, key: usize, pipe_index: usize) {
         let is_writer_hung = self.is_writer_hung();
