@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::{Cause, JobSpec, RunId};
+use model::{Cause, JobSpec, RunId, level};
 use proto::record::Cancel;
 
 use crate::answer::{Answer, Refusal};
@@ -69,6 +69,14 @@ fn cancel_tasks(
         stopping += stopping_now;
         // One member of a gang takes the others with it.
         already_ended += wanted.len().saturating_sub(ended_now + stopping_now);
+    }
+
+    if context.level >= level::JOB_HEALTH
+        && ended + stopping > 0
+        && state.is_by_stranger(&spec, because)
+        && let Some(run) = state.run_mut(id)
+    {
+        run.part_canceled.get_or_insert_with(|| because.clone());
     }
     (ended, stopping, already_ended)
 }

@@ -48,6 +48,8 @@ pub struct Run {
     pub tasks: Tasks<TaskRun>,
     /// The cause, if the whole run was cancelled.
     pub canceled: Option<Arc<Cause>>,
+    /// The cause of the first cancel of a part of it by somebody other than its owner.
+    pub part_canceled: Option<Arc<Cause>>,
     /// The cause, if the run is held: none of its elements is placed until it is released.
     pub held: Option<Arc<Cause>>,
     /// When the first attempt started, Unix microseconds; 0 if no start is known.
@@ -338,6 +340,7 @@ impl Run {
             spec,
             submitted_ms,
             canceled: None,
+            part_canceled: None,
             held: None,
             started_us: 0,
             rerun_of: None,

@@ -40,38 +40,60 @@ pub(super) fn run_ended(state: &mut State, context: &mut Context, run: RunId, la
     raise(state, context, run, &last.spec, kind, &summary);
 }
 
-/// Sends a run's `failed` messages if somebody other than its owner has canceled it. It starts no job, which might
-/// undo the cancel.
+/// Sends a run's `failed` messages if somebody other than its owner has canceled it, or a part of it. It starts no job,
+/// which might undo the cancel.
+///
+/// An owner who cancels only a part still waits for the rest, so an address that gets mail about each end is told then.
 pub(super) fn tell_of_cancel(state: &mut State, context: &mut Context, run: RunId, last: &Run) {
-    let Some(Cause { actor: Actor::Other(actor), reason }) = last.canceled.as_deref() else {
-        return;
-    };
     let is_message = |alert: &Alert| alert.is_message_for(AlertKind::Failed);
-    let is_told = context.level >= level::JOB_HEALTH
+    let may_be_told = context.level >= level::JOB_HEALTH
         && last.spec.alerts.iter().any(is_message)
-        && alert_of_end(run, last).is_none()
-        && is_stranger(state, &last.spec, actor);
-    if !is_told {
+        && alert_of_end(run, last).is_none();
+    if !may_be_told {
         return;
     }
 
+    let (what, cause) = match last.canceled.as_deref() {
+        Some(cause) if state.is_by_stranger(&last.spec, cause) => ("run", Some(cause)),
+        Some(_) => return,
+        None => ("a part of run", last.part_canceled.as_deref()),
+    };
     let mut job = JobSpec::clone(&last.spec);
     job.alerts.retain(is_message);
-    let colon = if reason.is_empty() { "" } else { ": " };
-    let reason = reason.replace(char::is_control, " ");
-    let summary = format!("run {run} was canceled by {actor}{colon}{reason:.200}");
+    let summary = if let Some(Cause { actor, reason }) = cause {
+        let colon = if reason.is_empty() { "" } else { ": " };
+        let reason = reason.replace(char::is_control, " ");
+        format!("{what} {run} was canceled by {actor}{colon}{reason:.200}")
+    } else {
+        job.alerts.retain(|alert| is_mailed_on_success(&last.spec, &alert.target));
+        format!("run {run} has ended, and a part of it was canceled")
+    };
     raise(state, context, run, &job, AlertKind::Failed, &summary);
 }
 
-/// Whether a user or a token has neither submitted the job nor acts as its owner.
-fn is_stranger(state: &State, job: &JobSpec, actor: &str) -> bool {
-    if actor.is_empty() || actor == job.actor || actor == access::user_id(&job.owner) {
-        return false;
+fn is_mailed_on_success(job: &JobSpec, target: &AlertTarget) -> bool {
+    matches!(target, AlertTarget::Mail { .. })
+        && job.alerts.iter().any(|alert| {
+            alert.on == AlertKind::Succeeded && alert.target.receiver() == target.receiver()
+        })
+}
+
+impl State {
+    /// Whether the cause is a user or a token that has neither submitted the job nor acts as its owner.
+    pub(crate) fn is_by_stranger(&self, job: &JobSpec, cause: &Cause) -> bool {
+        let Actor::Other(actor) = &cause.actor else { return false };
+        let actor = actor.as_str();
+        if actor.is_empty() || actor == job.actor || actor == access::user_id(&job.owner) {
+            return false;
+        }
+        if let Some(name) = actor.strip_prefix("token:") {
+            return !self.tokens.iter().any(|token| token.name == name && token.owner == job.owner);
+        }
+        !self
+            .access
+            .people()
+            .any(|person| person.owner == job.owner && access::actor(person) == actor)
     }
-    if let Some(name) = actor.strip_prefix("token:") {
-        return !state.tokens.iter().any(|token| token.name == name && token.owner == job.owner);
-    }
-    !state.access.people().any(|person| person.owner == job.owner && access::actor(person) == actor)
 }
 
 pub(super) fn approval_waits(

@@ -261,6 +261,7 @@ fn touched_run(id: RunId, run: &Run) -> Kind {
         submitted_ms: run.submitted_ms,
         job: Some(proto::encode_job(&run.spec)),
         canceled: run.canceled.as_deref().cloned().map(Into::into),
+        part_canceled: run.part_canceled.as_deref().cloned().map(Into::into),
         held: run.held.as_deref().cloned().map(Into::into),
         started_us: run.started_us,
         has_new_timeout: run.has_new_timeout,

@@ -52,6 +52,7 @@ impl RunBuilder {
             graph.children = item.children.into_iter().collect();
         }
         run.canceled = item.canceled.map(|because| Arc::new(Cause::from(because)));
+        run.part_canceled = item.part_canceled.map(|because| Arc::new(Cause::from(because)));
         run.held = item.held.map(|because| Arc::new(Cause::from(because)));
         run.sites = Sites::from_messages(item.sites)?;
         run.started_us = item.started_us;

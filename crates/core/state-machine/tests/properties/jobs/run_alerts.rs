@@ -61,6 +61,37 @@ fn a_cancel_by_somebody_else_sends_the_messages_of_a_failure_and_starts_no_job()
     assert!(world.live_runs().is_empty());
 }
 
+/// Lets these actors cancel the first elements of an array of four, one each, and the others succeed. Returns each
+/// message as its receiver and its summary.
+fn after_cancels_of_parts(level: u32, actors: &[&str]) -> Vec<String> {
+    let (any_end, failure) = ("end@example.org", "fail@example.org");
+    let alerts = [(Failed, any_end), (Succeeded, any_end), (Failed, failure), (Failed, "job:next")];
+    let mut definition = with_alerts(job(""), &alerts);
+    let array = model::ArraySpec { first: 0, last: 3, step: 1, parallel_max: 0 };
+    definition.job.tasks[0].array = Some(array);
+    let mut world = World::with_job(&job("next"));
+    let run = submit(&mut world, &definition);
+
+    for (actor, at) in actors.iter().zip(0..) {
+        let because = Some(Cause::new(Actor::parse(*actor), "").into());
+        let ordinals = vec![record::Range { first: at, last: at }];
+        let cancel = record::Cancel { run, ordinals, because, ..Default::default() };
+        world.apply_at(level, Kind::Cancel(cancel), (1, 1));
+        world.state = restored(&world.state, 100);
+    }
+    (actors.len()..4).for_each(|_| world.end(run, SUCCESS));
+    assert!(world.live_runs().is_empty());
+    world.state.webhooks().after(0).map(|one| format!("{} {}", one.url, one.summary)).collect()
+}
+
+#[test]
+fn a_cancel_of_a_part_is_not_remembered_below_its_level() {
+    assert_eq!(
+        after_cancels_of_parts(level::JOB_HEALTH - 1, &["user:root"]),
+        ["mail:end@example.org run 1 has ended, and a part of it was canceled"]
+    );
+}
+
 #[test]
 fn a_schedule_covers_its_ticks_and_the_job_all_runs_but_none_twice() {
     let of_ticks = nightly(|schedule| schedule.alerts = vec![alert(Failed, "ticks")]);
@@ -182,6 +213,19 @@ fn the_repair_of_a_tick_starts_the_next_job_once() {
 
 proptest! {
     #![proptest_config(ProptestConfig { cases: 50, ..ProptestConfig::default() })]
+
+    #[test]
+    fn a_cancel_of_a_part_names_the_first_stranger_or_else_reaches_only_mail_about_each_end(
+        actors in prop::collection::vec(prop::sample::select(vec!["user:ann", "user:bob", "user:root"]), 1..=4),
+    ) {
+        let expected = match actors.iter().find(|actor| **actor != "user:ann") {
+            Some(actor) => Vec::from(["end", "fail"].map(|to| {
+                format!("mail:{to}@example.org a part of run 1 was canceled by {actor}")
+            })),
+            None => vec!["mail:end@example.org run 1 has ended, and a part of it was canceled".to_owned()],
+        };
+        prop_assert_eq!(after_cancels_of_parts(level::HIGHEST, &actors), expected);
+    }
 
     #[test]
     fn the_next_job_starts_whenever_a_tick_turns_into_a_success(
