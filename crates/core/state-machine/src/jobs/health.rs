@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use model::definition::AlertKind;
 use model::{RunId, TaskState};
 use proto::record::{FailedKey, SnapshotJobHealth, Webhook};
 
@@ -16,8 +17,10 @@ const QUIET_MS: u64 = 3_600_000;
 const SUMMARY_CHARS_MAX: usize = 300;
 /// How many of the nodes on which a job has failed are kept.
 const FAILED_NODES_MAX: usize = 64;
-/// How many of the days on which a chained job has failed are kept.
-const FAILED_DAYS_MAX: usize = 100;
+/// How many of the days, and how many of the sets of parameters, with which a job has failed are kept.
+const FAILED_KEYS_MAX: usize = 100;
+/// How many of the failed runs whose alerts were held back the next message names.
+const UNSENT_RUNS_MAX: usize = 20;
 
 /// The latest ends of a job's runs, however those were started.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -36,14 +39,37 @@ pub struct JobHealth {
     pub(crate) failed_nodes: BTreeSet<String>,
     /// The latest days whose chained runs have failed, and for which no run has succeeded since, oldest first.
     pub failed_days: Vec<FailedKey>,
+    /// The same for the parameters of other runs without a tick or a key, since the last recovery.
+    pub(crate) failed_params: Vec<FailedKey>,
     /// When the default receivers got the last alert, unless they have been told of a recovery since.
     alerted_ms: Option<u64>,
     /// When they were last told of a recovery.
     recovered_ms: Option<u64>,
-    /// The number of alerts that were held back since their last message.
-    unsent: u32,
+    /// The alerts that were held back since their last message.
+    unsent: Unsent,
     /// The latest of those.
     held: Option<Box<Webhook>>,
+}
+
+/// Alerts that were held back.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Unsent {
+    pub(crate) count: u32,
+    /// The latest runs whose failures are among them, oldest first.
+    pub(crate) runs: Vec<u64>,
+}
+
+impl Unsent {
+    fn add(&mut self, message: &Webhook) {
+        self.count = self.count.saturating_add(1);
+        if is_of_failed_run(message) {
+            self.runs.retain(|run| *run != message.run);
+            self.runs.push(message.run);
+            if self.runs.len() > UNSENT_RUNS_MAX {
+                self.runs.remove(0);
+            }
+        }
+    }
 }
 
 /// The end of a run.
@@ -120,10 +146,12 @@ impl JobHealth {
 
     /// Notes that the run which an alert has started for a day has failed.
     pub(crate) fn note_failed_day(&mut self, day: &[u8], run: RunId) {
-        if self.failed_days.len() >= FAILED_DAYS_MAX {
-            self.failed_days.remove(0);
-        }
-        self.failed_days.push(FailedKey { key: day.to_vec(), run: run.0 });
+        push_failed(&mut self.failed_days, day, run);
+    }
+
+    /// Notes that a run with these parameters has failed.
+    pub(crate) fn note_failed_params(&mut self, params: &[u8], run: RunId) {
+        push_failed(&mut self.failed_params, params, run);
     }
 
     /// Whether the last message to the default receivers was not a recovery.
@@ -131,14 +159,14 @@ impl JobHealth {
         self.alerted_ms.is_some()
     }
 
-    /// Decides whether an alert is sent to the default receivers. If so, it returns the number of
-    /// those that were held back before it.
+    /// Decides whether an alert is sent to the default receivers. If so, it returns those that were
+    /// held back before it.
     ///
     /// The first alert after a recovery is always sent, so that the last message about a failing job
     /// never says that it works. It is the recoveries that are held back when a job flaps.
-    pub(crate) fn admit_alert(&mut self, message: &Webhook, now_ms: u64) -> Option<u32> {
+    pub(crate) fn admit_alert(&mut self, message: &Webhook, now_ms: u64) -> Option<Unsent> {
         if is_recent(self.alerted_ms, now_ms) {
-            self.unsent = self.unsent.saturating_add(1);
+            self.unsent.add(message);
             self.held = Some(Box::new(message.clone()));
             return None;
         }
@@ -147,12 +175,13 @@ impl JobHealth {
     }
 
     /// The same for a recovery. One that is held back is sent with a later success.
-    pub(crate) fn admit_recovery(&mut self, now_ms: u64) -> Option<u32> {
+    pub(crate) fn admit_recovery(&mut self, now_ms: u64) -> Option<Unsent> {
         if is_recent(self.recovered_ms, now_ms) {
             return None;
         }
         self.alerted_ms = None;
         self.recovered_ms = Some(now_ms);
+        self.failed_params.clear();
         Some(self.take_unsent())
     }
 
@@ -162,14 +191,19 @@ impl JobHealth {
         Some(self.alerted_ms?.saturating_add(QUIET_MS))
     }
 
-    /// Takes that alert to be sent, with the number of those that were held back before it.
-    pub(crate) fn release_held(&mut self, now_ms: u64) -> Option<(Webhook, u32)> {
+    /// Takes that alert to be sent, with those that were held back before it.
+    pub(crate) fn release_held(&mut self, now_ms: u64) -> Option<(Webhook, Unsent)> {
         let message = self.held.take()?;
         self.alerted_ms = Some(now_ms);
-        Some((*message, self.take_unsent().saturating_sub(1)))
+        let mut unsent = self.take_unsent();
+        unsent.count = unsent.count.saturating_sub(1);
+        if is_of_failed_run(&message) {
+            unsent.runs.pop();
+        }
+        Some((*message, unsent))
     }
 
-    fn take_unsent(&mut self) -> u32 {
+    fn take_unsent(&mut self) -> Unsent {
         self.held = None;
         std::mem::take(&mut self.unsent)
     }
@@ -187,11 +221,13 @@ impl JobHealth {
             failure_summary: failure.map(|failure| failure.summary.clone()).unwrap_or_default(),
             alerted_ms: self.alerted_ms,
             recovered_ms: self.recovered_ms,
-            unsent: self.unsent,
+            unsent: self.unsent.count,
+            unsent_runs: self.unsent.runs.clone(),
             held: self.held.as_deref().cloned(),
             aim_of_failures: self.aim_of_failures.clone(),
             failed_nodes: self.failed_nodes.iter().cloned().collect(),
             failed_days: self.failed_days.clone(),
+            failed_params: self.failed_params.clone(),
         }
     }
 
@@ -216,13 +252,25 @@ impl JobHealth {
             last_failure,
             alerted_ms: item.alerted_ms,
             recovered_ms: item.recovered_ms,
-            unsent: item.unsent,
+            unsent: Unsent { count: item.unsent, runs: item.unsent_runs },
             held: item.held.map(Box::new),
             aim_of_failures: item.aim_of_failures,
             failed_nodes: item.failed_nodes.into_iter().collect(),
             failed_days: item.failed_days,
+            failed_params: item.failed_params,
         })
     }
+}
+
+fn push_failed(failed: &mut Vec<FailedKey>, key: &[u8], run: RunId) {
+    if failed.len() >= FAILED_KEYS_MAX {
+        failed.remove(0);
+    }
+    failed.push(FailedKey { key: key.to_vec(), run: run.0 });
+}
+
+fn is_of_failed_run(message: &Webhook) -> bool {
+    message.run > 0 && message.kind == AlertKind::Failed.name()
 }
 
 /// A time may lie ahead after the cluster's time was set back. That must not silence a job for long.

@@ -26,6 +26,7 @@ use model::{Cause, JobDefinition, JobId, ScheduleId};
 
 pub use alerts::{Alerts, receiver_of};
 pub use gate::{Gate, Lack, Obstacle};
+pub(crate) use health::Unsent;
 pub use health::{JobHealth, RunEnd, RunFailure};
 pub use schedule::{FailedTick, Pause, PendingTick, Schedule};
 pub use sparse::Sparse;

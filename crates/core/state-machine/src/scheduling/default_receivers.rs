@@ -8,12 +8,13 @@ use model::definition::{AlertKind, AlertTarget};
 use model::{
     Actor, JobDefinition, JobId, JobSpec, Moment, RunId, TaskPosition, TaskState, Trigger,
 };
-use proto::record::Webhook;
+use proto::record::{FailedKey, Webhook};
 
+use super::Scheduler;
 use super::messages::{alert_of_end, enqueue};
-use super::{Scheduler, failed_days, failed_keys};
 use crate::context::Context;
-use crate::jobs::{FailedTick, JobHealth};
+use crate::jobs::triggers::{Hash, hash};
+use crate::jobs::{FailedTick, JobHealth, Unsent};
 use crate::run::Run;
 use crate::state::State;
 
@@ -59,8 +60,11 @@ pub(super) fn run_ended(
     last: &Run,
     is_tick: bool,
 ) {
-    let Some(job) = state.jobs.get(id) else { return };
     let Some((kind, _)) = alert_of_end(run, last) else { return };
+    if kind == AlertKind::Succeeded {
+        forget_params(state, id, &last.spec);
+    }
+    let Some(job) = state.jobs.get(id) else { return };
     let tick_ms = last.spec.source.as_ref().map_or(0, |source| source.tick_ms);
     let message = Webhook { tick_ms, run: run.0, ..Webhook::default() };
 
@@ -68,6 +72,9 @@ pub(super) fn run_ended(
         let is_told = is_tick || last.spec.alerts.iter().any(|alert| alert.is_message_for(kind));
         if !is_told && !state.alerts.for_jobs.is_empty() {
             let definition = job.current().definition();
+            if tick_ms == 0 && !definition.skips_default_receivers {
+                note_params(state, id, run, &last.spec);
+            }
             let summary = outline_of_failure(run, last);
             alert(
                 state,
@@ -92,16 +99,67 @@ pub(super) fn run_ended(
     if has_recovered {
         let definition = job.current().definition();
         let source = if is_tick { last.spec.source.as_deref() } else { None };
-        let keys = failed_keys::remark(state, id);
-        let days = failed_days::remark(state, id);
+        let remarks =
+            String::from_iter(unrepaired(state, id).map(|(what, failed)| remark(what, failed)));
         let message = Webhook {
             schedule: source.map(|source| source.schedule.clone()).unwrap_or_default(),
             kind: AlertKind::Recovered.to_string(),
-            summary: format!("run {run} succeeded{keys}{days}"),
+            summary: format!("run {run} succeeded{remarks}"),
             ..message
         };
         recover(state, context, &definition, message);
     }
+}
+
+/// The failed runs of a job that only a success with the same key, day or parameters repairs.
+fn unrepaired<'a>(state: &'a State, id: &JobId) -> [(&'static str, &'a [FailedKey]); 3] {
+    let keys = state.triggers.get(id).map(|triggers| triggers.failed_keys.as_slice());
+    let health = state.jobs.get(id).and_then(|job| job.health.as_deref());
+    [
+        ("of other keys", keys.unwrap_or_default()),
+        ("of other days", health.map(|health| health.failed_days.as_slice()).unwrap_or_default()),
+        (
+            "with other parameters",
+            health.map(|health| health.failed_params.as_slice()).unwrap_or_default(),
+        ),
+    ]
+}
+
+/// What a recovery has to add about such runs; empty if there are none.
+fn remark(what: &str, failed: &[FailedKey]) -> String {
+    if failed.is_empty() {
+        return String::new();
+    }
+    let runs = Vec::from_iter(failed.iter().map(|failed| failed.run.to_string()));
+    format!(", but the failed runs {what} still need a rerun: {}", runs.join(", "))
+}
+
+/// Remembers the parameters of a failed run, unless its key or its day stands for it.
+fn note_params(state: &mut State, id: &JobId, run: RunId, job: &JobSpec) {
+    let is_named =
+        unrepaired(state, id).iter().any(|(_, failed)| failed.iter().any(|one| one.run == run.0));
+    let Some(params) = hash_of_params(job).filter(|_| !is_named) else { return };
+    forget_params(state, id, job);
+    if let Some(health) = state.jobs.health_mut(id) {
+        health.note_failed_params(&params, run);
+    }
+}
+
+/// Forgets the failed run with the same parameters.
+fn forget_params(state: &mut State, id: &JobId, job: &JobSpec) {
+    if let Some(health) = state.jobs.health_mut(id)
+        && !health.failed_params.is_empty()
+        && let Some(params) = hash_of_params(job)
+    {
+        health.failed_params.retain(|failed| failed.key != params);
+    }
+}
+
+fn hash_of_params(job: &JobSpec) -> Option<Hash> {
+    let mut params =
+        Vec::from_iter(job.params().iter().map(|(name, value)| format!("{name}={value}")));
+    params.sort();
+    (!params.is_empty()).then(|| hash(params.join("\0").as_bytes()))
 }
 
 /// Passes on that a run which no person has started waits for an approval. Each needs an answer of its
@@ -118,7 +176,7 @@ pub(super) fn approval_waits(state: &mut State, context: &Context, run: RunId, t
     if let Some((definition, message)) = untold(state, run, &job, AlertKind::Approval, outline)
         && !definition.skips_default_receivers
     {
-        send(state, context, &definition, message, 0);
+        send(state, context, &definition, message, &Unsent::default());
     }
 }
 
@@ -182,7 +240,7 @@ pub(super) fn job_is_missing(
     if !definition.skips_default_receivers {
         let kind = AlertKind::Failed.to_string();
         let message = Webhook { kind, summary: outline, ..Webhook::default() };
-        send(state, context, definition, message, 0);
+        send(state, context, definition, message, &Unsent::default());
     }
 }
 
@@ -230,7 +288,7 @@ fn alert(state: &mut State, context: &Context, definition: &JobDefinition, messa
     }
     let admit = |health: &mut JobHealth| health.admit_alert(&message, context.now_ms);
     if let Some(unsent) = state.jobs.change_alerts(&definition.id(), admit) {
-        send(state, context, definition, message, unsent);
+        send(state, context, definition, message, &unsent);
     }
 }
 
@@ -245,7 +303,7 @@ pub(crate) fn send_held(state: &mut State, context: &Context) {
             && let Some(definition) = definition.filter(|of| !of.skips_default_receivers)
         {
             message.summary += " (delayed by the hourly limit)";
-            send(state, context, &definition, message, unsent);
+            send(state, context, &definition, message, &unsent);
         }
     }
 }
@@ -256,7 +314,7 @@ fn recover(state: &mut State, context: &Context, definition: &JobDefinition, mes
 
     let is_told = definition.alerts().any(|(_, alert)| alert.is_message_for(AlertKind::Recovered));
     if !is_told && !definition.skips_default_receivers {
-        send(state, context, definition, message, unsent);
+        send(state, context, definition, message, &unsent);
     }
 }
 
@@ -265,10 +323,14 @@ fn send(
     context: &Context,
     definition: &JobDefinition,
     mut message: Webhook,
-    unsent: u32,
+    unsent: &Unsent,
 ) {
-    if unsent > 0 {
-        message.summary += &format!("; alerts held back since the last message: {unsent}");
+    if unsent.count > 0 {
+        message.summary += &format!("; alerts held back since the last message: {}", unsent.count);
+    }
+    if !unsent.runs.is_empty() {
+        let runs = Vec::from_iter(unsent.runs.iter().map(u64::to_string));
+        message.summary += &format!(", including the failed runs {}", runs.join(", "));
     }
     for name in state.alerts.for_jobs.clone() {
         let target = AlertTarget::Receiver(name);

@@ -41,15 +41,3 @@ fn day_of(definition: &JobDefinition, run: &JobSpec) -> Option<Hash> {
     (end_ms > 0 && definition.needs_period())
         .then(|| hash(format!("{start_ms} {end_ms}").as_bytes()))
 }
-
-/// What a recovery has to add about the days that have not recovered; empty if there are none. It names only
-/// runs, because default receivers must not learn parameters.
-pub(super) fn remark(state: &State, id: &JobId) -> String {
-    let health = state.jobs.get(id).and_then(|job| job.health.as_ref());
-    let failed = health.into_iter().flat_map(|health| &health.failed_days);
-    let runs = Vec::from_iter(failed.map(|failed| failed.run.to_string()));
-    if runs.is_empty() {
-        return String::new();
-    }
-    format!(", but the failed runs of other days still need a rerun: {}", runs.join(", "))
-}

@@ -45,13 +45,3 @@ pub(super) fn run_ended(state: &mut State, id: &JobId, run: RunId, last: &Run) {
         triggers.note_failed_key(key, run);
     }
 }
-
-/// What a recovery has to add about the keys that have not recovered; empty if there are none.
-pub(super) fn remark(state: &State, id: &JobId) -> String {
-    let failed = state.triggers.get(id).into_iter().flat_map(|triggers| &triggers.failed_keys);
-    let runs = Vec::from_iter(failed.map(|failed| failed.run.to_string()));
-    if runs.is_empty() {
-        return String::new();
-    }
-    format!(", but the failed runs of other keys still need a rerun: {}", runs.join(", "))
-}

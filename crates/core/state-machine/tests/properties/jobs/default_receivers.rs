@@ -3,6 +3,7 @@
 use model::definition::AlertKind::{self, Failed, Missed};
 use model::definition::{Alert, AlertTarget, Overlap};
 use model::{JobDefinition, Source, TaskState, Trigger, level};
+use proptest::prelude::*;
 use proto::job::{NotStarted, not_started, outcome::Ending};
 use proto::record::{self, command::Kind};
 use state_machine::jobs::JobHealth;
@@ -120,9 +121,12 @@ fn a_job_that_keeps_failing_sends_one_message_an_hour() {
     world.state = restored(&world.state, 100);
     world.time_ms = world.state.next_timer_ms().unwrap();
     world.accept(Kind::AdvanceTime(record::AdvanceTime::default()));
+    let runs = Vec::from_iter((2..20).map(|run: u64| run.to_string())).join(", ");
     assert_eq!(
         world.state.webhooks().after(1).next().unwrap().summary,
-        "run 20 failed: exit code 1 (delayed by the hourly limit); alerts held back since the last message: 18"
+        format!(
+            "run 20 failed: exit code 1 (delayed by the hourly limit); alerts held back since the last message: 18, including the failed runs {runs}"
+        )
     );
     assert_eq!(world.state.next_timer_ms(), None);
 
@@ -330,5 +334,48 @@ fn a_backfill_starts_chained_jobs_if_it_asks_for_them() {
         assert_eq!(rendered(&restored(&world.state, 100)), rendered(&world.state));
         world.end(3, SUCCESS);
         assert_eq!(world.live_runs(), expected);
+    }
+}
+
+/// Runs the job by hand with a parameter, and returns the latest message.
+fn run_with(world: &mut World, db: u8, how: u8) -> String {
+    let mut job = job("nightly").job;
+    job.source = Some(Box::new(Source { version: 1, ..Source::default() }));
+    job.tasks[0].env.push(("PARAM_DB".into(), db.to_string()));
+    let job = proto::encode_job(&job);
+    world.accept(Kind::SubmitJob(record::SubmitJob { job, ..Default::default() }));
+    world.end(world.state.last_run().0, how);
+    world.state = restored(&world.state, 100);
+    world.state.webhooks().after(0).last().unwrap().summary.clone()
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 30, ..ProptestConfig::default() })]
+
+    #[test]
+    fn a_recovery_names_the_runs_that_were_held_back_and_once_those_with_other_parameters(
+        failed in prop::collection::vec(0..4u8, 2..25),
+        succeeded in 0..4u8,
+    ) {
+        let mut world = with_default(&job("nightly"));
+        for db in &failed {
+            run_with(&mut world, *db, FAILURE);
+        }
+
+        let count = failed.len();
+        let is_open = |run: &usize| failed[run - 1] != succeeded && !failed[*run..].contains(&failed[run - 1]);
+        let open = Vec::from_iter((1..=count).filter(is_open).map(|run| run.to_string())).join(", ");
+        let but = if open.is_empty() { "" } else { ", but the failed runs with other parameters still need a rerun: " };
+        let held = Vec::from_iter((count.saturating_sub(19).max(2)..=count).map(|run| run.to_string())).join(", ");
+        let expected = format!(
+            "run {} succeeded{but}{open}; alerts held back since the last message: {}, including the failed runs {held}",
+            count + 1,
+            count - 1
+        );
+        prop_assert_eq!(run_with(&mut world, succeeded, SUCCESS), expected);
+
+        world.time_ms += HOUR_MS;
+        run_with(&mut world, succeeded, FAILURE);
+        prop_assert_eq!(run_with(&mut world, succeeded, SUCCESS), format!("run {} succeeded", count + 3));
     }
 }

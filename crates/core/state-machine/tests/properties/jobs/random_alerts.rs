@@ -205,7 +205,8 @@ impl Audience {
 
         for message in outlines {
             let counted = message.summary.split_once("held back since the last message: ");
-            let mut told: u64 = counted.map_or(0, |(_, count)| count.parse().unwrap());
+            let count = counted.and_then(|(_, rest)| rest.split(',').next());
+            let mut told: u64 = count.map_or(0, |count| count.parse().unwrap());
             if message.kind == "recovered" {
                 self.alerted_ms = None;
             } else {
