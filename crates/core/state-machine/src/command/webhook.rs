@@ -11,7 +11,7 @@ use crate::state::State;
 
 pub(crate) fn fail(state: &mut State, context: &mut Context, fail: &FailWebhook) -> Answer {
     if let Some(webhook) = state.webhooks.get(fail.id).cloned() {
-        default_receivers::delivery_failed(state, context, &webhook);
+        default_receivers::delivery_failed(state, context, &webhook, false);
     }
     state.webhooks.set_error(fail.id, &fail.error);
     if let Some(webhook) = state.webhooks.get(fail.id).cloned()
@@ -45,7 +45,7 @@ pub(crate) fn end(state: &mut State, context: &mut Context, end: &EndWebhook) ->
             note_delivery(state, context, &job, &webhook.url);
         }
     } else {
-        default_receivers::delivery_failed(state, context, &webhook);
+        default_receivers::delivery_failed(state, context, &webhook, true);
         let why = format!("the webhook for `{}` was not delivered: {}", webhook.kind, end.error);
         context.events.push(Event::job(
             &job,

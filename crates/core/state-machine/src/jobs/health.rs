@@ -45,6 +45,8 @@ pub struct JobHealth {
     alerted_ms: Option<u64>,
     /// When they were last told of a recovery.
     recovered_ms: Option<u64>,
+    /// When they were last told that a message which is about no failure was given up.
+    refusal_told_ms: Option<u64>,
     /// The alerts that were held back since their last message.
     unsent: Unsent,
     /// The latest of those.
@@ -185,6 +187,16 @@ impl JobHealth {
         Some(self.take_unsent())
     }
 
+    /// Decides whether they are told that a message which is about no failure was given up. That has an hour of its
+    /// own: it must not delay a failure, and the job's next success is no recovery from it.
+    pub(crate) fn admit_refusal(&mut self, now_ms: u64) -> bool {
+        let is_due = !is_recent(self.refusal_told_ms, now_ms);
+        if is_due {
+            self.refusal_told_ms = Some(now_ms);
+        }
+        is_due
+    }
+
     /// When the latest alert that was held back is sent, unless another message comes first.
     pub fn held_until_ms(&self) -> Option<u64> {
         self.held.as_ref()?;
@@ -221,6 +233,7 @@ impl JobHealth {
             failure_summary: failure.map(|failure| failure.summary.clone()).unwrap_or_default(),
             alerted_ms: self.alerted_ms,
             recovered_ms: self.recovered_ms,
+            refusal_told_ms: self.refusal_told_ms,
             unsent: self.unsent.count,
             unsent_runs: self.unsent.runs.clone(),
             held: self.held.as_deref().cloned(),
@@ -252,6 +265,7 @@ impl JobHealth {
             last_failure,
             alerted_ms: item.alerted_ms,
             recovered_ms: item.recovered_ms,
+            refusal_told_ms: item.refusal_told_ms,
             unsent: Unsent { count: item.unsent, runs: item.unsent_runs },
             held: item.held.map(Box::new),
             aim_of_failures: item.aim_of_failures,

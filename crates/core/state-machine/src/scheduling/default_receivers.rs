@@ -244,12 +244,18 @@ pub(super) fn job_is_missing(
     }
 }
 
-/// Passes on a registered job's alert about a failure when its delivery fails for the first time.
-pub(crate) fn delivery_failed(state: &mut State, context: &Context, webhook: &Webhook) {
+/// Passes on that a registered job's message was not delivered: one about a failure at its first try, and any other
+/// when it is given up.
+pub(crate) fn delivery_failed(
+    state: &mut State,
+    context: &Context,
+    webhook: &Webhook,
+    is_final: bool,
+) {
     let is_bad_news =
         matches!(webhook.kind.parse(), Ok(AlertKind::Failed | AlertKind::Missed | AlertKind::Late));
-    let is_first_failure = webhook.error.is_empty();
-    if state.alerts.for_jobs.is_empty() || webhook.is_outline || !is_bad_news || !is_first_failure {
+    let is_due = if is_bad_news { webhook.error.is_empty() } else { is_final };
+    if state.alerts.for_jobs.is_empty() || webhook.is_outline || !is_due {
         return;
     }
     let Ok(id) = webhook.job.parse::<JobId>() else { return };
@@ -265,10 +271,17 @@ pub(crate) fn delivery_failed(state: &mut State, context: &Context, webhook: &We
         kind: webhook.kind.clone(),
         tick_ms: webhook.tick_ms,
         run: webhook.run,
-        summary: "the job's own alert could not be delivered".to_owned(),
+        summary: format!("the job's own alert `{}` could not be delivered", webhook.kind),
         ..Webhook::default()
     };
-    alert(state, context, &definition, message);
+    if is_bad_news {
+        alert(state, context, &definition, message);
+    } else if !definition.skips_default_receivers
+        && state.jobs.health_mut(&id).is_some_and(|health| health.admit_refusal(context.now_ms))
+    {
+        let message = Webhook { kind: AlertKind::Failed.to_string(), ..message };
+        send(state, context, &definition, message, &Unsent::default());
+    }
 }
 
 /// How a run has failed, in words that anybody may read.

@@ -230,6 +230,27 @@ fn it_is_told_once_if_the_receiver_of_the_job_cannot_be_reached() {
 }
 
 #[test]
+fn it_is_told_when_any_other_message_is_given_up_and_that_neither_recovers_nor_delays() {
+    let alerts = vec![to(AlertKind::Succeeded, "own")];
+    let mut world = with_default(&nightly(|schedule| schedule.alerts = alerts));
+    run_tick(&mut world, SUCCESS);
+    world.accept(Kind::FailWebhook(record::FailWebhook { id: 1, error: "450".into() }));
+    assert_eq!(waiting(&world), ["own succeeded 1"]);
+
+    let give_up = |id| Kind::EndWebhook(record::EndWebhook { id, error: "550".into() });
+    world.accept(give_up(1));
+    world.state = restored(&world.state, 100);
+    run_tick(&mut world, SUCCESS);
+    world.accept(give_up(3));
+    run_tick(&mut world, FAILURE);
+    assert_eq!(waiting(&world), ["ops failed 1", "ops failed 3"]);
+
+    let told = world.state.webhooks().after(0).next().unwrap();
+    assert_eq!(told.summary, "the job's own alert `succeeded` could not be delivered");
+    assert!(told.is_outline);
+}
+
+#[test]
 fn a_failed_backfill_does_not_recover_by_the_backfill_of_another_tick() {
     let mut world = with_default(&nightly(|_| {}));
     world.time_ms += HOUR_MS;

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use model::definition::{AlertKind, Overlap};
 use model::{Actor, ArraySpec, RunId, TaskState, Trigger};
 use proptest::prelude::*;
-use proto::record::{AdvanceTime, Webhook, command::Kind};
+use proto::record::{AdvanceTime, EndWebhook, Webhook, command::Kind};
 use state_machine::{Event, Run, State};
 
 use super::default_receivers::set_default;
@@ -23,6 +23,7 @@ enum AlertStep {
     Place,
     End { which: u8, how: u8, output_bytes: u64 },
     Cancel,
+    GiveUp,
     Wait { ms: u64 },
     WaitForTimer { early_ms: u64 },
 }
@@ -35,6 +36,7 @@ fn alert_step() -> impl Strategy<Value = AlertStep> {
         8 => (0..4u8, how, 0..2u64)
             .prop_map(|(which, how, output_bytes)| AlertStep::End { which, how, output_bytes }),
         1 => Just(AlertStep::Cancel),
+        1 => Just(AlertStep::GiveUp),
         1 => (0..2 * HOUR_MS).prop_map(|ms| AlertStep::Wait { ms }),
         1 => (0..2u64).prop_map(|early_ms| AlertStep::WaitForTimer { early_ms }),
     ]
@@ -59,8 +61,10 @@ struct Audience {
     replaced: u32,
     /// The runs behind which ticks have piled up.
     late: BTreeSet<RunId>,
-    /// The number of messages that have been checked.
-    messages: usize,
+    /// The id of the last message that has been checked.
+    last_id: u64,
+    /// When the default receiver last heard that a message was given up.
+    refusal_ms: Option<u64>,
     /// The alerts that the default receiver has neither got nor been given the number of.
     owed: u64,
     /// The kind and the run of the latest alert.
@@ -98,6 +102,18 @@ impl Audience {
                     self.apply(cancel(run));
                 }
             }
+            AlertStep::GiveUp => {
+                let own = self
+                    .world
+                    .state
+                    .webhooks()
+                    .after(0)
+                    .find(|one| !one.is_outline)
+                    .map(|one| one.id);
+                if let Some(id) = own {
+                    self.apply(Kind::EndWebhook(EndWebhook { id, error: "550".into() }));
+                }
+            }
             AlertStep::Wait { ms } => {
                 self.world.time_ms += ms;
                 self.apply(Kind::AdvanceTime(AdvanceTime::default()));
@@ -112,10 +128,22 @@ impl Audience {
     }
 
     fn apply(&mut self, kind: Kind) {
+        let is_given_up = matches!(kind, Kind::EndWebhook(_));
         self.world.apply(kind, (1, 1));
-        let all = self.world.state.webhooks().after(0);
-        let new = Vec::from_iter(all.skip(self.messages).map(|one| Webhook::clone(one)));
-        self.messages += new.len();
+        let new = self.world.state.webhooks().after(self.last_id);
+        let new = Vec::from_iter(new.map(|one| Webhook::clone(one)));
+        self.last_id = new.last().map_or(self.last_id, |one| one.id);
+
+        let (refusals, new): (Vec<_>, Vec<_>) =
+            new.into_iter().partition(|one| one.summary.contains("could not be delivered"));
+        let now_ms = self.world.state.time_ms();
+        let is_owed = is_given_up
+            && !self.skips_default_receivers
+            && self.refusal_ms.is_none_or(|ms| ms + HOUR_MS <= now_ms);
+        assert_eq!(refusals.len(), usize::from(is_owed), "{refusals:?}");
+        if is_owed {
+            self.refusal_ms = Some(now_ms);
+        }
 
         let (outlines, own): (Vec<_>, Vec<_>) = new.into_iter().partition(|one| one.is_outline);
         self.check_ends(&own);
