@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use model::RunId;
 use model::definition::AlertTarget;
 use model::job::alerts::Trouble;
 use proto::record::{NoteTrouble, SetMailServer, SetReceiver, TestAlert, Webhook};
@@ -51,6 +52,7 @@ pub(crate) fn set_receiver(
     }
     if alerts.for_cluster.is_empty() {
         alerts.troubles.clear();
+        alerts.stranded = None;
     }
     alerts.for_jobs.remove(&set.name);
     if is_default {
@@ -63,6 +65,7 @@ pub(crate) fn set_receiver(
 }
 
 /// Records that a trouble has begun or ended. Only a change raises an alert, so a new leader repeats none.
+/// A newly stranded run is a change too.
 pub(crate) fn note_trouble(
     state: &mut State,
     context: &mut Context,
@@ -74,8 +77,14 @@ pub(crate) fn note_trouble(
     let has_changed = if note.is_over {
         alerts.troubles.remove(&key).is_some()
     } else {
-        !alerts.for_cluster.is_empty() && alerts.troubles.insert(key).is_none()
+        let is_due = |run: &u64| alerts.is_stranded_run_due(RunId(*run), context.now_ms);
+        let has_new_run = trouble == Trouble::RunsStranded && note.runs.iter().any(is_due);
+        !alerts.for_cluster.is_empty() && (alerts.troubles.insert(key).is_none() || has_new_run)
     };
+    if has_changed && trouble == Trouble::RunsStranded {
+        alerts.stranded =
+            (!note.is_over).then(|| (context.now_ms, note.runs.iter().copied().collect()));
+    }
     if !has_changed || note.summary.is_empty() {
         return Ok(Answer::Done);
     }

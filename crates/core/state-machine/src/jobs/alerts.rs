@@ -3,11 +3,13 @@
 use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
+use model::RunId;
 use model::definition::AlertTarget;
 use model::job::alerts::Trouble;
 use proto::job::MailServer;
 use proto::record::{EndedAlert, Webhook};
 
+use super::health::is_recent;
 use crate::cluster_time::Shift;
 
 /// The settings for alerts, and those that have ended last.
@@ -18,6 +20,8 @@ pub struct Alerts {
     pub(crate) for_cluster: OrdSet<String>,
     /// The troubles that they were told about and that are not over, each with its subject.
     pub(crate) troubles: OrdSet<(Trouble, String)>,
+    /// When they were last told of stranded runs, and which those were; `None` if that trouble is over.
+    pub(crate) stranded: Option<(u64, OrdSet<u64>)>,
     /// The names of the default receivers of registered jobs.
     pub(crate) for_jobs: OrdSet<String>,
     pub(crate) mail_server: Option<Arc<MailServer>>,
@@ -50,6 +54,13 @@ impl Alerts {
     /// The troubles that they were told about and that are not over, each with its subject.
     pub fn troubles(&self) -> &OrdSet<(Trouble, String)> {
         &self.troubles
+    }
+
+    /// Whether a stranded run raises an alert now: the last one did not cover it, and is an hour old.
+    pub fn is_stranded_run_due(&self, run: RunId, now_ms: u64) -> bool {
+        self.stranded.as_ref().is_none_or(|(told_ms, runs)| {
+            !runs.contains(&run.0) && !is_recent(Some(*told_ms), now_ms)
+        })
     }
 
     /// The names of the default receivers of registered jobs.

@@ -288,6 +288,6 @@ fn is_of_failed_run(message: &Webhook) -> bool {
 }
 
 /// A time may lie ahead after the cluster's time was set back. That must not silence a job for long.
-fn is_recent(at_ms: Option<u64>, now_ms: u64) -> bool {
+pub(super) fn is_recent(at_ms: Option<u64>, now_ms: u64) -> bool {
     at_ms.is_some_and(|at_ms| at_ms.abs_diff(now_ms) < QUIET_MS)
 }

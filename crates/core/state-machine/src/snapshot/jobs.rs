@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use model::job::alerts::Trouble;
 use model::{Cause, JobId, Moment, Period, RunId, TickRecord};
 use proto::record::snapshot_alerts::Kind as AlertsKind;
 use proto::record::{
@@ -41,9 +42,12 @@ fn alerts(state: &State) -> impl Iterator<Item = Kind> + '_ {
         })
     });
     let troubles = state.alerts.troubles.iter().map(|(trouble, subject)| {
+        let stranded = state.alerts.stranded.as_ref().filter(|_| *trouble == Trouble::RunsStranded);
         AlertsKind::Trouble(NoteTrouble {
             trouble: trouble.to_string(),
             subject: subject.clone(),
+            runs: stranded.iter().flat_map(|(_, runs)| runs.iter().copied()).collect(),
+            told_ms: stranded.map_or(0, |(told_ms, _)| *told_ms),
             ..NoteTrouble::default()
         })
     });
@@ -66,8 +70,11 @@ pub(super) fn add_alerts(state: &mut State, item: SnapshotAlerts) -> ItemResult 
             let target = receiver.and_then(|receiver| receiver.try_into().ok());
             state.alerts.receivers.insert(name, target.ok_or("a receiver is invalid")?);
         }
-        AlertsKind::Trouble(NoteTrouble { trouble, subject, .. }) => {
-            let trouble = trouble.parse().map_err(|()| "a trouble is unknown")?;
+        AlertsKind::Trouble(NoteTrouble { trouble, subject, runs, told_ms, .. }) => {
+            let trouble: Trouble = trouble.parse().map_err(|()| "a trouble is unknown")?;
+            if trouble == Trouble::RunsStranded && told_ms > 0 {
+                state.alerts.stranded = Some((told_ms, runs.into_iter().collect()));
+            }
             state.alerts.troubles.insert((trouble, subject));
         }
         AlertsKind::MailServer(server) => state.alerts.mail_server = Some(Arc::new(server)),

@@ -42,6 +42,7 @@ use evidence::Evidence;
 use findings::Findings;
 pub use findings::Troubles;
 pub use machine::{examine_machine, examine_worker};
+pub use stranded::note_of_stranded_runs;
 
 /// How long the leader and etcd may take. After that, this node says what it knows by itself.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(8);

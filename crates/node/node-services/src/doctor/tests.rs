@@ -236,6 +236,30 @@ fn a_run_is_stranded_by_a_long_drain_or_a_lowered_quota_and_not_by_a_reboot() {
     }
 }
 
+#[test]
+fn a_run_that_is_stranded_later_is_named_an_hour_after_the_first_alert() {
+    let at_ms = |minutes_ago: u64| (NOW_S - minutes_ago * 60) * 1000;
+    let mut evidence = healthy();
+    let view = Arc::make_mut(&mut evidence.view);
+    let receiver = Some((&AlertTarget::mail("ops@example.org")).into());
+    let set = SetReceiver { name: "ops".into(), receiver, for_cluster: true, ..Default::default() };
+    for kind in [Kind::SetReceiver(Box::new(set)), submit_to_b("user:ann"), drain_b()] {
+        apply_at(view, 1, at_ms(200), kind);
+    }
+    apply_at(view, 1, at_ms(170), submit_to_b("user:ann"));
+
+    for (minutes_ago, expected) in
+        [(130, Some("run 1 ")), (71, None), (70, Some("run 2 ")), (1, None)]
+    {
+        let note = super::note_of_stranded_runs(&view.state, at_ms(minutes_ago));
+        assert_eq!(note.as_ref().map(|note| &note.summary[..6]), expected, "{note:?}");
+        if let Some(note) = note {
+            apply_at(view, 1, at_ms(minutes_ago), Kind::NoteTrouble(note));
+        }
+    }
+    assert_eq!(view.state.webhooks().after(0).count(), 2);
+}
+
 /// Applies the job `deploy`, with a webhook.
 fn apply_deploy(in_order: bool, change: fn(&mut model::JobSpec)) -> Kind {
     let mut task = model::TaskSpec::new(vec!["true".to_owned()]);

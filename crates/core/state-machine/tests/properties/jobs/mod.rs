@@ -18,5 +18,6 @@ mod secrets;
 mod stored;
 mod support;
 mod triggers;
+mod troubles;
 mod versions;
 mod waits;

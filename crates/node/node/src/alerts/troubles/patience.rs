@@ -45,6 +45,7 @@ impl Patience {
                 subject: key.1,
                 is_over,
                 summary,
+                ..NoteTrouble::default()
             });
         }
         changes
