@@ -9,6 +9,7 @@ mod levels;
 pub mod limits;
 mod params;
 mod references;
+mod rerun;
 mod schedule;
 mod triggers;
 
@@ -18,6 +19,7 @@ pub use crate::job::id::{InvalidId, JobId, ScheduleId};
 pub use inheritance::Inheritance;
 pub use params::{ParamSpec, ParamType, variable as param_variable};
 pub use references::escape;
+pub use rerun::RerunParams;
 pub use schedule::{
     CatchUp, CatchUpPolicy, Deadline, DstGap, DstOverlap, Overlap, ScheduleSpec, Timing, Upstream,
 };

@@ -158,3 +158,32 @@ fn a_job_without_a_schedule_needs_the_period_that_it_names_without_a_default() {
         assert_eq!(definition(&["sh", "-c", script]).needs_period(), expected, "{script}");
     }
 }
+
+#[test]
+fn a_rerun_takes_a_new_default_unless_its_value_came_from_elsewhere() {
+    let before = definition(&["true"]);
+    let mut now = before.clone();
+    now.params[0].default = Some("today".to_owned());
+    now.params[1].default = Some("new".to_owned());
+    let values = |run: &JobSpec, before| now.params_to_repeat(run, before, &[]).values;
+    let with_text = |text| pairs(&[("day", "2026-12-24"), ("text", text)]);
+
+    let mut run = before.instantiate(&[], TICK).unwrap();
+    assert_eq!(values(&run, Some(&before)), with_text("new"));
+    assert_eq!(values(&run, None), with_text(""));
+    let by_hand = before.instantiate(&pairs(&[("text", "mine")]), TICK).unwrap();
+    assert_eq!(values(&by_hand, Some(&before)), with_text("mine"));
+
+    let mut source = crate::Source::default();
+    source.received.params = pairs(&[("text", "")]);
+    run.source = Some(Box::new(source));
+    assert_eq!(values(&run, Some(&before)), with_text(""));
+
+    run.source = Some(Box::default());
+    let webhook = IncomingWebhook {
+        params: pairs(&[("text", "${body.text}")]),
+        ..IncomingWebhook::default()
+    };
+    let hooked = JobDefinition { webhook: Some(Box::new(webhook)), ..before.clone() };
+    assert_eq!(values(&run, Some(&hooked)), with_text(""));
+}

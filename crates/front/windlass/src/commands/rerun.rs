@@ -9,9 +9,10 @@ use files::Original;
 use json::Submitted;
 use model::job::sweep::path_part_in;
 use model::selector::{Selector, TaskSelector};
-use model::{JobSpec, Purpose, TaskSpec, Upload};
-use proto::api::{GetRunRequest, RerunRequest};
+use model::{JobDefinition, JobSpec, Purpose, TaskSpec, Upload};
+use proto::api::{GetJobRequest, GetRunRequest, RerunRequest};
 use proto::job::Variable;
+use tonic::Code;
 use uuid::Uuid;
 
 use crate::commands::{filter, run};
@@ -55,7 +56,7 @@ pub(crate) struct Args {
     #[arg(long = "state", value_name = "STATES", value_delimiter = ',', value_parser = filter::state)]
     #[arg(add = clap_complete::ArgValueCandidates::new(crate::complete::states), conflicts_with = "failed")]
     states: Vec<String>,
-    /// Use the current version of the registered job
+    /// Use the current version of the registered job, with its defaults
     #[arg(long, conflicts_with = "file")]
     latest: bool,
     /// Use the job in FILE, with the current contents of its files
@@ -67,7 +68,7 @@ pub(crate) struct Args {
     /// Use what IMAGE stands for now, instead of the image of the old run
     #[arg(long, value_name = "IMAGE", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     image: Option<String>,
-    /// Override a parameter; the other parameters keep their values
+    /// Override a parameter; other values that were given are kept
     #[arg(long = "param", value_name = "NAME=VALUE", value_parser = run::param)]
     params: Vec<(String, String)>,
     /// Reserve this much memory, and raise a lower limit to it: `8GiB`
@@ -222,8 +223,10 @@ async fn changes(
 
     if let Some(path) = &args.file {
         let old = job_of_run(client, id).await?;
+        let definition = definition_of(client, &old).await?;
+        let repeated = run::file::OldRun { job: &old, definition: definition.as_ref() };
         let (mut job, directory) =
-            run::file::job(path, Some(&old), &args.params, Vec::new(), |_| Ok(()))?;
+            run::file::job(path, Some(repeated), &args.params, Vec::new(), |_| Ok(()))?;
         if job.name.is_empty() {
             job.name.clone_from(&old.name);
         }
@@ -282,6 +285,18 @@ async fn job_of_run(client: &mut Client, id: &str) -> Result<JobSpec, Failure> {
     let answer = client.rpc.get_run(request).await;
     let answer = answer.map_err(|status| client.failure(&format!("repeat `{id}`"), &status))?;
     Ok(answer.into_inner().job.and_then(|job| JobSpec::try_from(job).ok()).unwrap_or_default())
+}
+
+/// The version of the registered job that a run was made from, if it is still there.
+async fn definition_of(client: &Client, run: &JobSpec) -> Result<Option<JobDefinition>, Failure> {
+    let Some(source) = &run.source else { return Ok(None) };
+    let job = format!("{}/{}@{}", run.namespace, run.name, source.version);
+    let definition = match client.jobs().get_job(GetJobRequest { job: job.clone() }).await {
+        Ok(answer) => answer.into_inner().definition,
+        Err(status) if matches!(status.code(), Code::NotFound | Code::PermissionDenied) => None,
+        Err(status) => return Err(client.failure(&format!("look for `{job}`"), &status)),
+    };
+    Ok(definition.and_then(|definition| JobDefinition::try_from(definition).ok()))
 }
 
 /// Warns of variables, secrets and alerts that the old run had, perhaps from flags of `run`, and

@@ -26,7 +26,7 @@ pub(super) fn check(
             let hint = if is_date && *repeated != task.ordinals(None) {
                 format!("for another date repeat all tasks: `windlass rerun {run} --param …`")
             } else if repeated.is_empty() && names_param(before, task, &param, &value) {
-                format!("repeat it too: `windlass rerun {run} --from {name} --param …`")
+                format!("repeat it too, with `--from {name}`, or give `--param` the old value")
             } else {
                 continue;
             };

@@ -2,6 +2,7 @@
 
 use model::{Hinted, JobId, JobSpec, Purpose, Role, Source, TaskFiles};
 use node_services::Refused;
+use node_services::query::jobs::FoundJob;
 use node_services::rerun::Changes;
 use proto::api::{RerunRequest, RunOwner, SubmitResponse};
 use proto::job::Variable;
@@ -28,13 +29,17 @@ impl Service {
         caller.require_run_of(&old, "rerun another user's run")?;
 
         let wants_other_instance = request.latest || !request.params.is_empty();
+        let mut notes = Vec::new();
         let mut job = if let Some(job) = &request.job {
             if wants_other_instance {
                 return Err(invalid("job: cannot be combined with `latest` or `params`"));
             }
             Some(self.sent_job(caller, &old, job).await?)
         } else if wants_other_instance {
-            Some(self.other_instance(caller, &old, request.latest, request.params).await?)
+            let (job, of_params) =
+                self.other_instance(caller, &old, request.latest, request.params).await?;
+            notes = of_params;
+            Some(job)
         } else {
             caller.require_rights_of(&old, &format!("run `{}`", request.id))?;
             None
@@ -66,6 +71,7 @@ impl Service {
         let handle = self.handle_for(caller);
         let key = &request.idempotency_key;
         let mut submitted = handle.reruns().rerun(&id, &states, changes, actor, key).await?;
+        submitted.warnings.extend(notes);
         for RunOwner { run, owner } in other_owners {
             submitted
                 .warnings
@@ -83,7 +89,7 @@ impl Service {
         caller.require_role(Role::Submitter, "rerun a run")?;
         let old = self.handle.runs().job_spec(id).await?;
         caller.require_run_of(&old, "rerun another user's run")?;
-        self.other_instance(caller, &old, true, Vec::new()).await
+        self.other_instance(caller, &old, true, Vec::new()).await.map(|(job, _)| job)
     }
 
     /// A job that the caller has sent, for the owner of the old run.
@@ -117,14 +123,14 @@ impl Service {
         self.authorize_run(caller, &mut job).await.map(|()| job)
     }
 
-    /// The registered job of a run, for the same tick and with the same parameters unless others are given.
+    /// The registered job of a run for the same tick, and the notes about its parameters.
     async fn other_instance(
         &self,
         caller: &Caller,
         old: &JobSpec,
         is_latest: bool,
         given: Vec<Variable>,
-    ) -> Result<JobSpec, Refused> {
+    ) -> Result<(JobSpec, Vec<String>), Refused> {
         let Some(source) = old.source.as_deref() else {
             return Err(Refused::Invalid(Hinted::new(
                 "the run is not of a registered job, so it has no versions and parameters",
@@ -133,24 +139,25 @@ impl Service {
         };
         let view = self.handle.state().view().await?;
         let mut id = JobId::new(&old.namespace, &old.name);
+        let before = FoundJob::find(&view, &id, Some(source.version)).ok();
         // The versions from before a rename are gone.
         if is_latest {
             id = view.state.jobs().current_id(&id, &old.owner);
         }
         let found = self.handle.jobs().find(&id, (!is_latest).then_some(source.version)).await?;
-        let mut params = found.definition.params_in(old);
-        params.retain(|(name, _)| given.iter().all(|one| one.name != *name));
-        params.extend(given.into_iter().map(|one| (one.name, one.value)));
+        let given = Vec::from_iter(given.into_iter().map(|one| (one.name, one.value)));
+        let before = before.as_ref().map(|before| &before.definition);
+        let params = found.definition.params_to_repeat(old, before, &given);
         let at_ms = if source.tick_ms > 0 { source.tick_ms } else { system::now_ms() };
         let moment =
             source.received.moment.unwrap_or_else(|| timetable::moment(&found.definition, at_ms));
-        let mut job = self.instance(caller, &found, &params, moment).await?;
+        let mut job = self.instance(caller, &found, &params.values, moment).await?;
         job.source = Some(Box::new(Source { version: found.version.number, ..source.clone() }));
         crate::calls::jobs::aim(caller, &view, &mut job, &aim_of(old))?;
         if !is_latest {
             job.images.clone_from(&old.images);
         }
-        Ok(JobSpec { owner: old.owner.clone(), ..job })
+        Ok((JobSpec { owner: old.owner.clone(), ..job }, params.notes))
     }
 }
 

@@ -90,6 +90,7 @@ pub(in crate::rest) async fn get(
     let (sight, id) = rest.service.locate(&caller, &id.select(select.as_deref())).await?;
     let states = filter::rerun_states(failed, &[])?;
     let other = if latest { Some(rest.service.latest_instance(&caller, &id).await?) } else { None };
+    let latest_params = other.as_ref().map(model::JobSpec::params).unwrap_or_default();
     let control = rest.service.handle.run_control();
     let Actions { cancel, moving, hold, release, priority, rerun, makes_ticks_stale } =
         control.actions(&id, states, other).await?;
@@ -107,7 +108,12 @@ pub(in crate::rest) async fn get(
     }
 
     let shows_params = rerun.is_some() && sight == Sight::Details;
-    let params = if shows_params { params(&rest, &id).await? } else { BTreeMap::new() };
+    let mut params = if shows_params { params(&rest, &id).await? } else { BTreeMap::new() };
+    for (name, value) in &mut params {
+        if let Some((_, now)) = latest_params.iter().find(|(of, _)| of.eq_ignore_ascii_case(name)) {
+            value.clone_from(now);
+        }
+    }
     let actions = RunActions { cancel, moving, hold, release, priority, rerun, params };
     Ok(Json(ActionsInDetail { actions, rerun_warnings, consequences }))
 }

@@ -4,18 +4,26 @@ use std::path::{Path, PathBuf};
 
 use model::definition::Inheritance;
 use model::job::graph::Topology;
-use model::{JobSpec, RangeSet, Secret};
+use model::{JobDefinition, JobSpec, RangeSet, Secret};
 
 use crate::failure::Failure;
 use crate::job_file::{self, JobFile};
 use crate::show::out;
 use crate::user;
 
+/// A run that a file repeats.
+#[derive(Clone, Copy)]
+pub(crate) struct OldRun<'a> {
+    pub(crate) job: &'a JobSpec,
+    /// The version of the registered job that it was made from, if that is known.
+    pub(crate) definition: Option<&'a JobDefinition>,
+}
+
 /// The job of the file, with these parameters and with what the flags add, and its directory.
-/// If it repeats an `old` run, the other parameters are those of that.
+/// If it repeats an `old` run, the other parameters are those of that, but for changed defaults.
 pub(crate) fn job(
     path: &Path,
-    old: Option<&JobSpec>,
+    old: Option<OldRun<'_>>,
     params: &[(String, String)],
     secrets: Vec<Secret>,
     add_flags: impl FnOnce(&mut JobSpec) -> Result<(), Failure>,
@@ -27,14 +35,14 @@ pub(crate) fn job(
     definition.require_no_period().map_err(|refusal| Failure::usage(refusal.to_string()))?;
     let has_schedules = !definition.schedules.is_empty();
     let mut if_new = definition.faults_if_new();
-    let tolerated = old.map(JobSpec::faults_if_new).unwrap_or_default();
+    let tolerated = old.map(|old| old.job.faults_if_new()).unwrap_or_default();
     if_new.retain(|fault| !tolerated.contains(fault));
     let moment = inherited.tick.unwrap_or_else(|| timetable::moment(&definition, system::now_ms()));
 
-    let mut all = old.map(|old| definition.params_in(old)).unwrap_or_default();
-    all.retain(|(name, _)| params.iter().all(|(given, _)| given != name));
-    all.extend_from_slice(params);
-    let all = inherited.params(&definition, &all);
+    let repeated = old.map(|old| definition.params_to_repeat(old.job, old.definition, params));
+    repeated.iter().flat_map(|repeated| &repeated.notes).for_each(out::note);
+    let given = repeated.as_ref().map_or(params, |repeated| repeated.values.as_slice());
+    let all = inherited.params(&definition, given);
 
     let mut job = definition
         .into_instance(&all, moment)

@@ -219,3 +219,28 @@ fn a_rerun_does_not_mix_two_days() {
     done(line(&node, "rerun 1 --param a=2026-03-02 --wait"));
     assert_eq!(read(&node, "ran"), "ran\nran\n");
 }
+
+#[test]
+fn a_rerun_takes_a_corrected_default_and_a_corrected_value_of_its_schedule() {
+    let node = Home::new().up();
+    let version = |region: &str, rate: &str| {
+        format!(
+            "name: j
+schedule: {{cron: 0 0 29 2 *, params: {{region: {region}}}}}
+params: {{region: none, rate: {rate}}}
+tasks: [{{name: a, script: 'echo $PARAM_REGION $PARAM_RATE'}}, {{name: b, needs: [a], script: 'true'}}]"
+        )
+    };
+    apply(&node, &version("ue", "low"));
+    done(line(&node, "schedule backfill j --from 2024-02-29 --to 2024-02-29"));
+    node.until(&["ps", "--all", "--json"], |listed| listed["runs"][0]["state"] == "succeeded");
+    apply(&node, &version("us", "high"));
+
+    refused(line(&node, "rerun 1/b --latest"), "the results of `a` cannot be kept");
+    for flags in ["--latest", "--file job.yaml"] {
+        let shown = line(&node, &format!("rerun 1 --wait {flags}"));
+        assert!(shown.to_string().contains("this uses `region=us`"), "{shown}");
+        assert!(done(shown).contains("us high"));
+    }
+    assert!(done(line(&node, "rerun 1 --wait --latest --param rate=low")).contains("us low"));
+}
