@@ -81,6 +81,7 @@ impl Service {
         key: &str,
     ) -> Result<SubmitResponse, Refused> {
         self.admit(caller, &mut job).await?;
+        self.require_no_day_of_namesake(caller, &job, None, key).await?;
         let submitted = self
             .handle_for(caller)
             .submissions()
@@ -97,6 +98,7 @@ impl Service {
         job: &mut JobSpec,
     ) -> Result<(), Refused> {
         self.admit(caller, job).await?;
+        self.require_no_day_of_namesake(caller, job, None, "").await?;
         self.handle.submissions().check(job).await
     }
 

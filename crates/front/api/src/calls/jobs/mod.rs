@@ -299,6 +299,45 @@ impl Service {
         rights::authorize_secrets(caller, &view, job.all_named_secrets())
     }
 
+    /// Refuses a job that is no tick, but has the name and a date of a job whose days are awaited.
+    /// With `kept`, only another date than in that run counts.
+    pub(crate) async fn require_no_day_of_namesake(
+        &self,
+        caller: &Caller,
+        job: &JobSpec,
+        kept: Option<&JobSpec>,
+        key: &str,
+    ) -> Result<(), Refused> {
+        let mut params = job.params();
+        if let Some(kept) = kept.map(JobSpec::params) {
+            params.retain(|(name, now)| kept.iter().any(|(of, old)| of == name && old != now));
+        }
+        if job.name.is_empty() || params.is_empty() {
+            return Ok(());
+        }
+
+        let view = self.handle.state().view().await?;
+        let id = JobId::new(&job.namespace, &job.name);
+        // A child is a part of the run that starts it.
+        let parent = caller.parent().and_then(|parent| view.state.run(parent.attempt.element.run));
+        if parent.is_some_and(|run| JobId::new(&run.spec.namespace, &run.spec.name) == id)
+            || view.state.jobs().waiting_for(&id).next().is_none()
+            || view.state.run_by_idempotency_key(&job.owner, key).is_some()
+        {
+            return Ok(());
+        }
+
+        let Ok(found) = FoundJob::find(&view, &id, None) else { return Ok(()) };
+        let definition = &found.definition;
+        let mut days = definition.schedules.iter().flat_map(|one| definition.day_params(one));
+        let has_day =
+            days.any(|(day, _)| params.iter().any(|(name, _)| name.eq_ignore_ascii_case(day)));
+        if !has_day || caller.observer().of_job(&found.job.owner, &id) == Sight::Nothing {
+            return Ok(());
+        }
+        require_no_awaited_day(&view, &found)
+    }
+
     /// The current version of a job that the caller may change.
     async fn own_job(&self, caller: &Caller, id: &JobId, verb: &str) -> Result<FoundJob, Refused> {
         caller.require_role(Role::Submitter, &format!("{verb} a job"))?;
@@ -316,7 +355,7 @@ fn require_no_awaited_day(view: &View, found: &FoundJob) -> Result<(), Refused> 
     }
     Err(Refused::Invalid(Hinted::new(
         format!("jobs wait for the days of `{id}`, and would not learn that this run changes one"),
-        id.hint_at_ticks(),
+        format!("{}; a trial of a job file needs another name or namespace", id.hint_at_ticks()),
     )))
 }
 

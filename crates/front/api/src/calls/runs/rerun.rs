@@ -45,6 +45,13 @@ impl Service {
             None
         };
 
+        let key = &request.idempotency_key;
+        if let Some(job) = &job {
+            // The job of a file never counts for a tick, and a registered one only with the same date.
+            let kept = if request.job.is_some() { None } else { Some(&*old) };
+            self.require_no_day_of_namesake(caller, job, kept, key).await?;
+        }
+
         let has_new_files = request.job.is_some() || !request.uploads.is_empty();
         let files = proto::job::Files { uploads: request.uploads, ..Default::default() };
         let uploads = TaskFiles::try_from(files).map_err(invalid)?.uploads;
@@ -69,7 +76,6 @@ impl Service {
 
         let other_owners = self.other_owners(caller, &id).await?;
         let handle = self.handle_for(caller);
-        let key = &request.idempotency_key;
         let mut submitted = handle.reruns().rerun(&id, &states, changes, actor, key).await?;
         submitted.warnings.extend(notes);
         for RunOwner { run, owner } in other_owners {

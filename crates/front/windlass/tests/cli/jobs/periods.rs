@@ -176,6 +176,7 @@ fn another_date_counts_for_no_tick() {
     done(line(&node, "schedule backfill load --period 2026-03-04"));
     until_states(&node, "load", "succeeded succeeded failed");
     write(&node, "source", "new");
+    done(line(&node, "job rm report"));
     let rerun = line(&node, "rerun 5 --param day=2026-03-09 --wait");
     assert!(rerun.to_string().contains("counts for no tick"), "{rerun}");
     assert_eq!(read(&node, "table-2026-03-09"), "new");

@@ -53,6 +53,24 @@ fn a_day_that_others_wait_for_runs_only_as_a_tick() {
 }
 
 #[test]
+fn neither_a_file_nor_a_rerun_rewrites_an_awaited_day_outside_of_its_tick() {
+    let node = loaded();
+    let load = job("load", "0 1 * * *", "", "yesterday", "true");
+    write(&node, "load.yaml", &load);
+    for command in
+        ["run --file load.yaml", "rerun 1 --file load.yaml", "rerun 1 --param day=2026-03-03"]
+    {
+        refused(line(&node, command), "jobs wait for the days of `load`");
+    }
+
+    write(&node, "staged.yaml", &format!("namespace: staging\n{load}"));
+    done(line(&node, "run --file staged.yaml"));
+    done(line(&node, "run --file load.yaml --name trial"));
+    done(line(&node, "run --name load -- true"));
+    done(line(&node, "rerun 1 --latest --param day=2026-03-02"));
+}
+
+#[test]
 fn no_alert_starts_a_job_that_waits_or_whose_days_are_awaited() {
     let node = loaded();
     let plain = |name: &str, more: &str| job(name, "0 3 * * *", more, "yesterday", "true");
