@@ -48,6 +48,15 @@ impl OutputFiles {
         !self.stdout.is_empty() || !self.stderr.is_empty()
     }
 
+    /// The names that are the same for an element in each run.
+    pub fn same_in_all_runs(&self) -> impl Iterator<Item = &String> {
+        let name_in = |pattern: &str, run: u64| {
+            Placeholders { id: run, run, ..Placeholders::default() }.expand(pattern).ok()
+        };
+        let is_same = move |name: &&String| is_kept(name) && name_in(name, 1) == name_in(name, 2);
+        [&self.stdout, &self.stderr].into_iter().filter(is_same)
+    }
+
     /// Whether elements that run on different nodes have none of these files in common.
     pub fn differ_between_nodes(&self) -> bool {
         let differs = |pattern: &str| name_for(pattern, 1, "a") != name_for(pattern, 2, "b");

@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
-use model::{Actor, Artifacts, Cause, RunId, TaskPosition, TaskState, level};
+use model::{
+    Actor, Artifacts, Cause, Hinted, JobSpec, RangeSet, RunId, TaskPosition, TaskSpec, TaskState,
+    level,
+};
 use proto::job::Because;
 use proto::record::{Rerun, SubmitJob};
 
@@ -50,7 +53,7 @@ pub(crate) fn apply(
             *job = proto::encode_job(&spec).into();
         }
     }
-    if spec.tasks.iter().any(model::TaskSpec::lacks_nodes) {
+    if spec.tasks.iter().any(TaskSpec::lacks_nodes) {
         each_node::fill(state, &mut spec).map_err(Refusal::NotNow)?;
         staged = Some(proto::encode_job(&spec).into());
     }
@@ -69,6 +72,7 @@ pub(crate) fn apply(
         carry_over(&mut new, rerun)?;
         if context.level >= level::SAFE_DEFAULTS {
             take_checkpoints(&mut new, rerun)?;
+            check_other_reruns(state, &spec, rerun)?;
         }
     }
     admission::note_after(state, &mut new, &submit.after)?;
@@ -185,6 +189,42 @@ fn carry_over(run: &mut Run, rerun: &Rerun) -> Result<(), Refusal> {
 
     run.recount();
     if run.has_ended() { Err(invalid()) } else { Ok(()) }
+}
+
+/// Refuses a rerun of an element that another rerun of the same run has not finished, if both would write one file.
+fn check_other_reruns(state: &State, spec: &JobSpec, rerun: &Rerun) -> Result<(), Refusal> {
+    if !spec.tasks.iter().any(|task| task.process.output.has_any()) {
+        return Ok(());
+    }
+
+    for (id, _) in state.runs.reruns().filter(|(_, of)| of.0 == rerun.of) {
+        let Some(other) = state.run(id) else { continue };
+        for (position, (ours, theirs)) in spec.tasks.iter().zip(&other.spec.tasks).enumerate() {
+            let Some(file) = common_file(ours, theirs) else { continue };
+            let repeated: RangeSet =
+                proto::element_ranges(&rerun.tasks[position].ordinals).collect();
+            if other.tasks[position].ended_among(&repeated) != repeated {
+                let refusal = Hinted::new(
+                    format!("run {id} repeats the same elements, and both would write `{file}`"),
+                    format!(
+                        "wait for it with `windlass wait {id}`, or end it with `windlass cancel {id}`"
+                    ),
+                );
+                return Err(Refusal::NotNow(refusal.to_string()));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The name of a file to which the same element of both tasks would write its output.
+fn common_file<'a>(ours: &'a TaskSpec, theirs: &TaskSpec) -> Option<&'a String> {
+    let is_in_own_directory = ours.files.has_directory && !ours.cwd.starts_with('/');
+    ours.process.output.same_in_all_runs().find(|name| {
+        let is_same_place =
+            name.starts_with('/') || (!is_in_own_directory && ours.cwd == theirs.cwd);
+        is_same_place && theirs.process.output.same_in_all_runs().any(|other| other == *name)
+    })
 }
 
 /// Lets repeated elements continue from the checkpoints of the earlier run, with their whole timeout.

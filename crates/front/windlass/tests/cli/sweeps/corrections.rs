@@ -244,3 +244,22 @@ tasks: [{{name: a, script: 'echo $PARAM_REGION $PARAM_RATE'}}, {{name: b, needs:
     }
     assert!(done(line(&node, "rerun 1 --wait --latest --param rate=low")).contains("us low"));
 }
+
+#[test]
+fn two_reruns_do_not_write_one_output_file_at_once() {
+    for (name, is_shared) in [("out-%a", true), ("out-%A-%a", false)] {
+        let node = Home::new().up();
+        write(&node, "t.sh", "false");
+        line(&node, &format!("run --array 1-2 --output {name} -- sh t.sh"));
+        write(&node, "t.sh", "sleep 600");
+        done(line(&node, "rerun 1/main[1]"));
+
+        let second = line(&node, "rerun --failed 1");
+        if is_shared {
+            refused(second, "run 2 repeats the same elements");
+            done(line(&node, "rerun 1/main[2]"));
+        } else {
+            done(second);
+        }
+    }
+}
