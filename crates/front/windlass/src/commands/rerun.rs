@@ -7,6 +7,7 @@ use client::retry::Retry;
 use client::{Client, Target};
 use files::Original;
 use json::Submitted;
+use model::definition::Alert;
 use model::job::sweep::path_part_in;
 use model::selector::{Selector, TaskSelector};
 use model::{JobDefinition, JobSpec, Purpose, TaskSpec, Upload};
@@ -321,7 +322,11 @@ fn note_lost_flags(old: &JobSpec, new: &JobSpec) {
     }
 
     let mut lost = Vec::from_iter(lost.into_iter().take(10).map(|name| format!("`{name}`")));
-    if old.alerts.len() > new.alerts.len() {
+    // A file without any alerts gets those of the old run.
+    let is_lost = |old: &Alert| new.alerts.iter().all(|new| new.on != old.on);
+    if !new.alerts.is_empty()
+        && (old.alerts.len() > new.alerts.len() || old.alerts.iter().any(is_lost))
+    {
         lost.push("alerts".to_owned());
     }
     if !lost.is_empty() {

@@ -126,6 +126,10 @@ impl Service {
         }
         job.aim(&aim_of(old));
         convert::accept_job(caller, &mut job)?;
+        // Flags may have added them. The caller cannot send them again, since their URLs are hidden.
+        if job.alerts.is_empty() {
+            job.alerts.clone_from(&old.alerts);
+        }
         self.authorize_run(caller, &mut job).await.map(|()| job)
     }
 

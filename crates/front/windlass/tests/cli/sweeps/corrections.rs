@@ -1,7 +1,7 @@
 //! A rerun takes a fix, and keeps what has succeeded.
 
 use crate::jobs::{apply, done, line, read, refused, write};
-use crate::node::{CommandOutput, Home, Node};
+use crate::node::{CommandOutput, Home, Node, until};
 
 /// Waits for the run that a rerun has printed, and returns what that has said beside.
 fn rerun(node: &Node, flags: &str, succeeds: bool) -> String {
@@ -262,4 +262,16 @@ fn two_reruns_do_not_write_one_output_file_at_once() {
             done(second);
         }
     }
+}
+
+#[test]
+fn a_file_without_alerts_keeps_those_of_the_old_run() {
+    let node = Home::new().up();
+    apply(&node, "name: tell\ntasks: [{script: echo told >> told}]");
+    write(&node, "j.yaml", "tasks: [{script: 'true'}]");
+    done(line(&node, "run --file j.yaml --on-failure job:tell"));
+
+    write(&node, "j.yaml", "tasks: [{script: 'false'}]");
+    done(line(&node, "rerun 1 --file j.yaml"));
+    until(|| (read(&node, "told") == "told\n").then_some(()));
 }
