@@ -8,6 +8,7 @@ use client::{Client, Target};
 use files::Original;
 use json::Submitted;
 use model::definition::Alert;
+use model::job::normal_path;
 use model::job::sweep::path_part_in;
 use model::selector::{Selector, TaskSelector};
 use model::{JobDefinition, JobSpec, Purpose, TaskSpec, Upload};
@@ -117,6 +118,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
 
     let mut destination = Destination::of_run(&client, &id).await;
     if let Some(destination) = &mut destination {
+        check_subdirectory(&mut client, &args, &id, destination.directory()).await?;
         check_directory(&args, destination)?;
     }
     let (changes, originals) = changes(&mut client, &args, &id).await?;
@@ -166,6 +168,39 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
         out::line(answer.run.to_string())?;
     }
     Ok(0)
+}
+
+/// Refuses a path that the old run has uploaded from a `directory` above this one. It would arrive at another place in
+/// the task, which would find the old content. Moving it is no answer, since this may be a copy of the project.
+async fn check_subdirectory(
+    client: &mut Client,
+    args: &Args,
+    id: &str,
+    directory: &Path,
+) -> Result<(), Failure> {
+    let current = std::env::current_dir().unwrap_or_default();
+    let Ok(below) = current.strip_prefix(directory) else { return Ok(()) };
+    if args.uploads.is_empty() || below.as_os_str().is_empty() {
+        return Ok(());
+    }
+
+    let plain = |text: &String| if text.contains('=') { None } else { normal_path(text) };
+    let old = job_of_run(client, id).await?;
+    let uploads = old.tasks.iter().flat_map(|task| &task.files.uploads);
+    let uploaded = BTreeSet::from_iter(uploads.filter_map(|upload| plain(&upload.path)));
+    // `.` replaces a whole upload, so nothing old is left.
+    for path in args.uploads.iter().filter_map(plain).filter(|path| !path.is_empty()) {
+        let from_above = below.join(&path);
+        if uploaded.iter().any(|outer| from_above.starts_with(outer)) {
+            let from_above = from_above.display();
+            return Err(Failure::usage(format!(
+                "--upload: `{path}` would not replace `{from_above}`, since the old run was started in `{}`",
+                directory.display()
+            ))
+            .hint(format!("use `--upload {from_above}` in that directory, or start anew with `windlass run`")));
+        }
+    }
+    Ok(())
 }
 
 /// Keeps the results of files from another directory, such as a copy of the project, out of the old run's.

@@ -275,3 +275,20 @@ fn a_file_without_alerts_keeps_those_of_the_old_run() {
     done(line(&node, "rerun 1 --file j.yaml"));
     until(|| (read(&node, "told") == "told\n").then_some(()));
 }
+
+#[test]
+fn an_upload_from_a_subdirectory_does_not_leave_the_old_file_in_place() {
+    let node = Home::new().up();
+    let project = node.home().path().join("p");
+    let within = |dir: &str, words: &str| {
+        let mut command = node.command(&Vec::from_iter(words.split(' ')));
+        CommandOutput(command.current_dir(project.join(dir)).output().unwrap())
+    };
+    std::fs::create_dir_all(project.join("src")).unwrap();
+    write(&node, "p/src/t.sh", "echo old");
+    done(within(".", "run --upload . -- sh src/t.sh"));
+
+    write(&node, "p/src/t.sh", "echo new");
+    refused(within("src", "rerun --wait --upload t.sh 1"), "use `--upload src/t.sh`");
+    assert_eq!(done(within(".", "rerun --wait --upload src/t.sh 1")), "new\n");
+}
