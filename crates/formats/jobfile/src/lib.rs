@@ -23,6 +23,7 @@ mod faults;
 mod forgotten_unit;
 mod forms;
 mod locate;
+mod pipes;
 mod placeholders;
 mod script;
 mod shell_code;

@@ -35,7 +35,8 @@ fn of_task(definition: &JobDefinition, task: &TaskSpec, has_references: bool) ->
     let mut found = Vec::new();
     // The command of a crontab or of `sbatch --wrap` has no `-e`, and must do what it did.
     if ShellScript::of(task).is_some_and(|script| script.stops_at_failure()) {
-        found.extend(of_script(task).map(|problem| Fault::new("command", &problem)));
+        let problem = of_script(task).or_else(|| script::pipe_problem(&task.command));
+        found.extend(problem.map(|problem| Fault::new("command", &problem)));
     }
     found
         .extend(mistakes::of_task(&task.graph.condition).map(|problem| Fault::new("if", &problem)));

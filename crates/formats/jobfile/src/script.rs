@@ -11,7 +11,8 @@ use model::job::script_position;
 use model::words::shell_line;
 use serde_json::Value;
 
-use crate::shell_code::{is_errexit, needs_pipefail};
+use crate::pipes::{Pipes, may_have_pipe};
+use crate::shell_code::is_errexit;
 
 const SHELL: &str = "/bin/sh";
 /// The `shell` of a script that goes on after a failed command, as that of a crontab does.
@@ -74,15 +75,48 @@ fn command_of(mut interpreter: Vec<&str>, script: &str) -> Vec<String> {
     }
 
     let mut command = Vec::new();
-    if needs_pipefail(script) && !names_pipefail {
-        if WITH_PIPEFAIL.contains(&shell) {
+    if !names_pipefail {
+        let pipes = Pipes::of(script);
+        let needs_pipefail = may_have_pipe(script) && pipes.early_line.is_none();
+        if needs_pipefail && WITH_PIPEFAIL.contains(&shell) {
             interpreter.extend(["-o", "pipefail"]);
-        } else if ["sh", SHELL].contains(&interpreter[0]) {
+        } else if is_sh(interpreter[0]) && (needs_pipefail || pipes.sets_pipefail) {
             command.extend(PIPEFAIL.map(str::to_owned));
+            // The launcher then only finds a shell that has the option.
+            if !needs_pipefail {
+                interpreter.extend(["+o", "pipefail"]);
+            }
         }
     }
     command.extend(plain_command(interpreter, script));
     command
+}
+
+fn is_sh(program: &str) -> bool {
+    ["sh", SHELL].contains(&program)
+}
+
+/// Why the command of a script would hide a failure in a pipe, if another pipe keeps `pipefail` from it.
+pub(crate) fn pipe_problem(command: &[String]) -> Option<String> {
+    let (script, before) = command.split_last()?;
+    let (last_option, interpreter) = before.split_last()?;
+    let interpreter = Vec::from_iter(interpreter.iter().map(String::as_str));
+    let shell = shell_that_stops(&interpreter)?;
+    let could_have_it = WITH_PIPEFAIL.contains(&shell) || is_sh(interpreter[0]);
+    let names_pipefail = interpreter.iter().any(|word| word.contains("pipefail"));
+    if last_option != "-c" || !could_have_it || names_pipefail {
+        return None;
+    }
+
+    let pipes = Pipes::of(script);
+    if pipes.sets_pipefail {
+        return None;
+    }
+    let early = pipes.early_line?;
+    let fallible = pipes.fallible_line?;
+    Some(format!(
+        "the pipe in its line {early} stops reading early, so a failure in that of line {fallible} would go unnoticed; put `set -o pipefail` before line {fallible} and `set +o pipefail` before line {early}, or only the latter to check no pipe"
+    ))
 }
 
 /// The name of the shell among these words, if only options follow it, and none turns `-e` off.
@@ -214,6 +248,22 @@ mod tests {
     fn a_reader_that_stops_early_is_no_failure() {
         assert_eq!(output("yes | head -n 1\necho b"), "y\nb\n");
         assert_eq!(output("if yes | grep -Fq y; then echo b; fi"), "b\n");
+    }
+
+    #[test]
+    fn a_reader_that_hides_no_failure_leaves_other_pipes_checked() {
+        for pipe in ["echo a | head -n -1", "yes | head -n 0 || true", ": 'a | head -1'"] {
+            assert_eq!(output(&format!("{pipe}\necho a\nfalse | cat\necho b")), "a\n", "{pipe}");
+        }
+    }
+
+    #[test]
+    fn a_script_can_set_pipefail_itself() {
+        for line in ["", "#!/bin/bash"] {
+            let script = "yes | head -n 1\nset -o pipefail\nfalse | cat\necho b";
+            assert_eq!(output(&format!("{line}\n{script}")), "y\n", "{line}");
+            assert_eq!(output(&format!("{line}\nset +o pipefail\nfalse | cat\necho b")), "b\n");
+        }
     }
 
     #[test]

@@ -10,7 +10,8 @@ const BASH_COMMANDS: [&str; 9] =
 /// The same for what may stand anywhere in a line.
 const BASH_SIGNS: [&str; 5] = ["<<<", "<(", "&>", "=(", "pipefail"];
 /// Words after which a command begins.
-const KEYWORDS: [&str; 9] = ["!", "{", "if", "then", "elif", "else", "while", "until", "do"];
+pub(crate) const KEYWORDS: [&str; 9] =
+    ["!", "{", "if", "then", "elif", "else", "while", "until", "do"];
 
 /// Whether an option of a shell says what happens after a failure: `-eu`, `+e`, or `errexit` after `-o`.
 pub(crate) fn is_errexit(word: &str) -> bool {
@@ -18,35 +19,13 @@ pub(crate) fn is_errexit(word: &str) -> bool {
     word == "errexit" || letters.is_some_and(|letters| letters.contains('e'))
 }
 
-/// Whether a script has pipes, and none into a reader that stops early. The writer of such a pipe
-/// ends with SIGPIPE, so with `pipefail`, `if a | grep -q b` could be false although `b` is there.
-pub(crate) fn needs_pipefail(script: &str) -> bool {
-    let lines = script.lines().filter(|line| !line.trim_start().starts_with('#'));
-    let script = Vec::from_iter(lines).join("\n");
-    let mut readers = script.split("||").flat_map(|part| part.split('|').skip(1)).peekable();
-    readers.peek().is_some() && !readers.any(stops_early)
-}
-
-/// Whether the command at the start of a text is `head`, `grep -q` or `grep -m`.
-fn stops_early(text: &str) -> bool {
-    let command = text.trim_start().split(['\n', ';', '&', ')', '`']).next().unwrap_or_default();
-    let mut words = command.split_whitespace();
-    let is_early = |word: &str| match word.strip_prefix("--") {
-        Some(long) => ["quiet", "silent", "max-count"].iter().any(|name| long.starts_with(name)),
-        None => word.starts_with('-') && word.contains(['q', 'm']),
-    };
-    match words.next().and_then(|program| program.rsplit('/').next()) {
-        Some("head") => true,
-        Some("grep" | "egrep" | "fgrep") => words.any(is_early),
-        _ => false,
-    }
-}
-
 /// The script of a task.
 pub(crate) struct ShellScript<'a> {
     /// The name of the shell.
     shell: &'a str,
     options: &'a [String],
+    /// Whether its command begins with the words that find a shell with `pipefail`.
+    has_launcher: bool,
     /// The script without comments, here-documents and what is quoted.
     code: String,
 }
@@ -58,7 +37,13 @@ impl ShellScript<'_> {
         let (before, script) = command.split_at(script_position(command)?);
         let at = before.iter().position(|word| word.ends_with("sh"))?;
         let shell = before[at].rsplit('/').next()?;
-        Some(ShellScript { shell, options: &before[at + 1..], code: code(&script[0]) })
+        let has_launcher = command.len() < task.command.len();
+        Some(ShellScript {
+            shell,
+            options: &before[at + 1..],
+            has_launcher,
+            code: code(&script[0]),
+        })
     }
 
     /// The first word of bash, if the script is for `sh`.
@@ -69,7 +54,8 @@ impl ShellScript<'_> {
 
         let mut commands = self.commands().filter_map(|mut words| words.next());
         let command = commands.find_map(|name| BASH_COMMANDS.into_iter().find(|one| *one == name));
-        command.or_else(|| BASH_SIGNS.into_iter().find(|sign| self.code.contains(sign)))
+        let mut signs = BASH_SIGNS.into_iter().filter(|sign| self.code.contains(sign));
+        command.or_else(|| signs.find(|sign| !self.has_launcher || *sign != "pipefail"))
     }
 
     /// Whether the shell has `-e`, as it has for a `script`. A line of a crontab lacks it.
@@ -135,7 +121,7 @@ fn after_quote(text: &str, quote: char) -> &str {
 }
 
 /// What follows the first line with only this word.
-fn after_line<'a>(mut text: &'a str, word: &str) -> &'a str {
+pub(crate) fn after_line<'a>(mut text: &'a str, word: &str) -> &'a str {
     while let Some((line, rest)) = text.split_once('\n') {
         if line.trim() == word {
             return rest;

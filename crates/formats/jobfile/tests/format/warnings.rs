@@ -124,7 +124,6 @@ fn words_of_bash_under_sh() {
     for (text, word) in [
         ("if [[ -e a ]]; then b; fi", "[["),
         ("a\nsource venv/bin/activate", "source"),
-        ("set -euo pipefail", "pipefail"),
         ("a <<< b | c", "<<<"),
         ("a=(b c)", "=("),
     ] {
@@ -133,6 +132,7 @@ fn words_of_bash_under_sh() {
     }
     for text in [
         "cp source b # [[ a ]]",
+        "set -euo pipefail",
         "grep '[[:alpha:]]' \"\\\"; source\"",
         "cat <<'END'\nsource a\nEND\nb",
         "#!/usr/bin/env python3\na=(1, 2)",
@@ -142,8 +142,28 @@ fn words_of_bash_under_sh() {
 }
 
 #[test]
+fn a_pipe_that_ends_early_beside_one_that_can_fail() {
+    let both = "tar c a | gzip > b\nls | head -1";
+    check(&script(both), &["line 2 stops reading early, so a failure in that of line 1"]);
+    check(&script(&format!("#!/bin/bash\n{both}")), &["or only the latter to check no pipe"]);
+    for text in [
+        format!("set -o pipefail\n{both}"),
+        format!("set +o pipefail\n{both}"),
+        format!("#!/bin/bash -o pipefail\n{both}"),
+        format!("#!/bin/sh +e\n{both}"),
+        format!("{both} || true"),
+        "echo a | b\nls | head -1".to_owned(),
+    ] {
+        check(&script(&text), &[]);
+    }
+    // As from a crontab.
+    check("tasks: [{command: [/bin/sh, -c, 'a | b; c | head']}]", &[]);
+}
+
+#[test]
 fn a_command_for_sh_is_taken_as_it_is() {
     warns(r##"tasks: [{command: [sh, -c, "#!/bin/bash\na"]}]"##, &["`#!` line has no effect"]);
     warns("tasks: [{command: [/bin/sh, -c, source a]}]", &["has `source`"]);
+    warns("tasks: [{command: [/bin/sh, -c, set -o pipefail]}]", &["has `pipefail`"]);
     warns(r##"tasks: [{command: [/bin/bash, -c, "#!/bin/bash\na"]}]"##, &[]);
 }
