@@ -16,7 +16,7 @@ use rustix::stdio::{dup2_stderr, dup2_stdout};
 use super::file_writer::FileWriter;
 use super::named_file::NamedFile;
 use super::notice::{self, COPIER, Notices, WAITING_COPIER};
-use super::output_mark::OutputMark;
+use super::output_mark::{AGAINST_MASKING, OutputMark};
 use crate::mask::{Masking, Masks};
 
 /// How often a write that has not finished is looked at.
@@ -30,6 +30,8 @@ struct Copier {
     skips_files: bool,
     /// For the files. The supervisor masks its own copy.
     masks: Option<Box<Masks>>,
+    /// The name of the first stream's file, if that is data.
+    data_name: Option<String>,
 }
 
 struct Stream {
@@ -56,6 +58,8 @@ pub(super) fn start(
         error = Some(file.try_clone()?);
     }
 
+    let data_name =
+        output.as_ref().filter(|file| file.is_data()).map(|file| file.name().to_owned());
     let mut streams = Vec::new();
     let mut files = Vec::new();
     let mut writers = [None, None];
@@ -82,12 +86,9 @@ pub(super) fn start(
     if fork_beside()? {
         drop(writers);
         let _ = rustix::thread::set_name(COPIER);
-        let copier = Copier { streams, files: FileWriter::new(files), skips_files: false, masks };
-        copier.run(&signals, notices.as_ref());
-        if let Some(mark) = mark {
-            // Without a mark, the next attempt appends.
-            let _ = mark.leave();
-        }
+        let files = FileWriter::new(files);
+        let copier = Copier { streams, files, skips_files: false, masks, data_name };
+        copier.run(&signals, notices.as_ref(), mark);
         std::process::exit(0);
     }
     container::unblock_signals();
@@ -116,7 +117,7 @@ fn fork_beside() -> io::Result<bool> {
 }
 
 impl Copier {
-    fn run(mut self, signals: &Signals, notices: Option<&Notices>) {
+    fn run(mut self, signals: &Signals, notices: Option<&Notices>, mark: Option<OutputMark>) {
         let mut buffer = vec![0; 64 << 10];
         let mut is_stopped = false;
         let mut was_stalled = false;
@@ -152,8 +153,19 @@ impl Copier {
 
         self.note(notices.and_then(Notices::at_end));
         let _ = rustix::thread::set_name(WAITING_COPIER);
-        if let Some(why) = self.files.finish() {
+        let masked = match &self.data_name {
+            Some(name) if self.streams[0].masking.has_masked => Some(format!(
+                "a secret was replaced by `***` in its output file `{name}`; {AGAINST_MASKING}"
+            )),
+            _ => None,
+        };
+        let is_masked = masked.is_some();
+        if let Some(why) = self.files.finish().or(masked) {
             notice::leave_fault(&why);
+        }
+        if let Some(mark) = mark {
+            // Without a mark, the next attempt appends.
+            let _ = mark.leave(is_masked);
         }
     }
 

@@ -151,7 +151,11 @@ impl Shared {
     }
 
     fn write_now(&self, position: usize, bytes: &[u8]) {
-        self.files()[position].write(bytes, self);
+        let mut files = self.files();
+        if !bytes.is_empty() {
+            files[position].expect_name();
+        }
+        files[position].write(bytes, self);
     }
 }
 
@@ -170,6 +174,34 @@ impl Backlog for Shared {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Whether a file is at fault that gets a line, then this new name or none, and then these bytes.
+    fn is_lost(error_name: &str, new_name: Option<&str>, rest: &[u8]) -> bool {
+        let dir = tempfile::tempdir().unwrap();
+        let path = |name: &str| dir.path().join(name).display().to_string();
+        let open = |name: &str| NamedFile::open(path(name), false, false).unwrap();
+        let mut file = open("out");
+        file.take_as_data(&open(error_name));
+
+        let mut writer = FileWriter::new(vec![file]);
+        writer.write(0, b"first\n");
+        testkit::until("it is written", || !std::fs::read(path("out")).unwrap().is_empty());
+        match new_name {
+            Some(name) => std::fs::rename(path("out"), path(name)).unwrap(),
+            None => std::fs::remove_file(path("out")).unwrap(),
+        }
+        writer.write(0, rest);
+        writer.finish().is_some()
+    }
+
+    #[test]
+    fn data_for_a_deleted_file_is_a_loss() {
+        assert!(is_lost("err", None, b"rest"));
+        assert!(is_lost("err", Some(".nfs00000000000a1b2c00000001"), b"rest"));
+        assert!(!is_lost("err", Some("moved"), b"rest"));
+        assert!(!is_lost("err", None, b""), "it had everything");
+        assert!(!is_lost("out", None, b"rest"), "it is a log");
+    }
 
     #[test]
     fn lines_of_elements_that_share_a_file_stay_whole() {

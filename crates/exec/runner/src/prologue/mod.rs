@@ -111,8 +111,9 @@ fn prepare(words: Vec<OsString>, mut starting: Starting) -> io::Result<Command> 
             io::Error::other(format!("cannot write output to `{name}`: {error}"))
         })
     };
-    let output = open(&order.output, keeps_output)?;
+    let mut output = open(&order.output, keeps_output)?;
     let error = open(&order.error, keeps_error)?;
+    tell_data_from_log(&order, output.as_mut(), error.as_ref());
     let mark = resume_output(&order, &values, output.as_ref())?;
     drop(starting);
 
@@ -147,6 +148,16 @@ fn prepare(words: Vec<OsString>, mut starting: Starting) -> io::Result<Command> 
         terminal::attach(&order.terminal, &mut command, order.has_shim)?;
     }
     Ok(command)
+}
+
+/// An output file that holds standard output alone and is not appended to is data.
+fn tell_data_from_log(order: &Prologue, output: Option<&mut NamedFile>, error: Option<&NamedFile>) {
+    let (Some(output), Some(error)) = (output, error) else { return };
+    // `append` is also set after a checkpoint.
+    let is_appended_to = order.append && order.checkpoint_dir.is_empty();
+    if !order.is_slurm && !order.merge_output && !is_appended_to {
+        output.take_as_data(error);
+    }
 }
 
 /// Takes the output file back to the checkpoint, unless it is a log or the task has no checkpoints.

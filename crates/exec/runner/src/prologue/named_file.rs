@@ -3,7 +3,8 @@
 
 use std::fs::File;
 use std::io::{self, Write};
-use std::os::fd::IntoRawFd;
+use std::os::fd::{AsRawFd, IntoRawFd};
+use std::os::unix::fs::MetadataExt;
 use std::time::{Duration, Instant};
 
 /// How long a file may refuse all writes while the task has to wait for it.
@@ -14,6 +15,8 @@ pub(super) struct NamedFile<W = File> {
     file: W,
     /// Other elements write to it too.
     is_shared: bool,
+    /// It is no log, so the attempt fails unless it gets exactly what the task prints.
+    is_data: bool,
     /// Zero for a device or a pipe, whose errors do not go away.
     patience: Duration,
     failing_since: Option<Instant>,
@@ -42,11 +45,49 @@ impl NamedFile {
             Ok((file, if meta.is_file() { PATIENCE } else { Duration::ZERO }))
         });
         let (file, patience) = opened?;
-        Ok(NamedFile { name, file, is_shared, patience, failing_since: None, loss: None })
+        Ok(NamedFile {
+            name,
+            file,
+            is_shared,
+            is_data: false,
+            patience,
+            failing_since: None,
+            loss: None,
+        })
     }
 
     pub(super) fn name(&self) -> &str {
         &self.name
+    }
+
+    pub(super) fn is_data(&self) -> bool {
+        self.is_data
+    }
+
+    /// Makes it data if it is a regular file that neither other elements nor standard error write to.
+    pub(super) fn take_as_data(&mut self, error: &NamedFile) {
+        let (Ok(own), Ok(other)) = (self.file.metadata(), error.file.metadata()) else { return };
+        let has_errors = (own.dev(), own.ino()) == (other.dev(), other.ino());
+        self.is_data = own.is_file() && !self.is_shared && !has_errors;
+    }
+
+    /// Notes a loss if the data that is written next can never be read. A look at the end would not do:
+    /// a task may compress or remove its file once that has everything.
+    pub(super) fn expect_name(&mut self) {
+        if self.is_data && self.loss.is_none() && self.is_deleted() {
+            self.loss = Some(io::Error::other(
+                "it was deleted or replaced while the task still printed; `windlass logs` has the output",
+            ));
+        }
+    }
+
+    /// Looks at the path first, because `fstat` makes NFS flush the file.
+    fn is_deleted(&self) -> bool {
+        let link = format!("/proc/self/fd/{}", self.file.as_raw_fd());
+        let path = std::fs::read_link(link).unwrap_or_default();
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        let has_no_link = || self.file.metadata().is_ok_and(|meta| meta.nlink() == 0);
+        is_kept_by_nfs(&name) || (name.ends_with(" (deleted)") && has_no_link())
     }
 
     /// The same file for another stream.
@@ -96,6 +137,13 @@ impl<W: Write> NamedFile<W> {
     }
 }
 
+/// Whether this is the name that NFS gives a deleted file until it is closed.
+fn is_kept_by_nfs(name: &str) -> bool {
+    let is_number =
+        |rest: &str| rest.len() >= 16 && rest.bytes().all(|byte| byte.is_ascii_hexdigit());
+    name.strip_prefix(".nfs").is_some_and(is_number)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -135,6 +183,7 @@ mod tests {
             name: "out".to_owned(),
             file: Flaky { calls: 0, refused: 2..3, content: Vec::new() },
             is_shared: false,
+            is_data: false,
             patience,
             failing_since: None,
             loss: None,

@@ -17,6 +17,9 @@ const NAME: &str = ".windlass-output";
 /// How much before the mark has to be unchanged.
 const TAIL_BYTES: u64 = 4096;
 const NAME_BYTES_MAX: u64 = 8192;
+/// What to do if a secret is masked in a file of data.
+pub(super) const AGAINST_MASKING: &str =
+    "use `secret set --no-mask`, let the task write the file itself, or give `--append` for a log";
 
 /// The output file of this attempt.
 #[derive(Default)]
@@ -38,6 +41,8 @@ pub(super) struct OutputMark {
 struct Stored {
     length: u64,
     hash: Vec<u8>,
+    /// The file is data, and a secret was masked in it.
+    is_masked: bool,
     node: String,
     name: String,
     /// Empty unless the file was temporary.
@@ -72,6 +77,11 @@ impl OutputMark {
         if !has_content && (stored.node != self.place.node || is_given_up()) {
             return Ok(());
         }
+        if stored.is_masked {
+            return Err(io::Error::other(format!(
+                "a secret was replaced by `***` in it; {AGAINST_MASKING}, and start anew"
+            )));
+        }
         if stored.fits(&self.output) {
             return self.output.set_len(stored.length);
         }
@@ -102,13 +112,14 @@ impl OutputMark {
 
     /// Marks the end of the complete file. A task that leaves the directory empty has its state elsewhere, and may
     /// resume from a later point.
-    pub(super) fn leave(&self) -> io::Result<()> {
+    pub(super) fn leave(&self, is_masked: bool) -> io::Result<()> {
         if fs::read_dir(&self.dir)?.next().is_none() {
             return Ok(());
         }
         let length = self.output.metadata()?.len();
         let mut mark = length.to_le_bytes().to_vec();
         mark.extend(hash_before(&self.output, length)?);
+        mark.push(u8::from(is_masked));
         mark.extend(format!("{}\0{}\0", self.place.node, self.place.name).into_bytes());
 
         let path = self.dir.join(NAME);
@@ -142,9 +153,19 @@ impl Stored {
         content.read_exact(&mut length)?;
         let mut hash = [0; 32];
         content.read_exact(&mut hash)?;
+        let mut masked = [0];
+        content.read_exact(&mut masked)?;
+        let is_masked = masked != [0];
         let node = read_name(&mut content)?;
         let name = read_name(&mut content)?;
-        Ok(Stored { length: u64::from_le_bytes(length), hash: hash.to_vec(), node, name, content })
+        Ok(Stored {
+            length: u64::from_le_bytes(length),
+            hash: hash.to_vec(),
+            is_masked,
+            node,
+            name,
+            content,
+        })
     }
 
     /// Whether this file has what the marked one had.
@@ -181,7 +202,7 @@ mod tests {
     /// Leaves a mark after `ROWS`.
     fn mark(dir: &Path, place: Place) {
         fs::write(&place.name, ROWS).unwrap();
-        OutputMark::resume(dir, place).unwrap().unwrap().leave().unwrap();
+        OutputMark::resume(dir, place).unwrap().unwrap().leave(false).unwrap();
     }
 
     /// Whether an attempt that finds this content in its file may go on, and what the file has then.
@@ -222,6 +243,15 @@ mod tests {
         fs::remove_file(&old).unwrap();
         std::os::unix::fs::symlink("/dev/null", &old).unwrap();
         assert_eq!(resume(dir, place(dir, "new"), ""), (true, String::new()));
+    }
+
+    #[test]
+    fn data_with_a_masked_secret_is_not_continued() {
+        let dir = tempfile::tempdir().unwrap();
+        let dir = dir.path();
+        fs::write(dir.join("out"), ROWS).unwrap();
+        OutputMark::resume(dir, place(dir, "out")).unwrap().unwrap().leave(true).unwrap();
+        assert_eq!(resume(dir, place(dir, "out"), ROWS), (false, ROWS.to_owned()));
     }
 
     #[test]

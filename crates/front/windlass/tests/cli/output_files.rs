@@ -41,6 +41,25 @@ fn an_attempt_whose_lines_never_reach_its_file_fails() {
 }
 
 #[test]
+fn a_masked_secret_fails_an_attempt_whose_file_is_data() {
+    let node = Home::new().up();
+    write(&node, "key", "very-secret");
+    let wait = |flags: &str, script: &str| {
+        let id = done(run(&node, &format!("-d --secret-file KEY=key --output {flags}"), script));
+        line(&node, &format!("wait {id}"))
+    };
+    assert_eq!(wait("out --error err", "echo $KEY").0.status.code(), Some(1));
+    let status = done(line(&node, "status 1 --json"));
+    assert!(status.contains("--no-mask"), "{status}");
+    assert_eq!(read(&node, "out"), "***\n");
+
+    done(wait("out --error err", "echo '***'; echo $KEY >&2"));
+    for log in ["out", "out --error ./out", "out --error err --append", "/dev/null --error err"] {
+        done(wait(log, "echo $KEY"));
+    }
+}
+
+#[test]
 fn each_element_has_its_file_and_logs_has_the_same() {
     let node = Home::new().up();
     write(&node, "1-2.txt", "from an earlier run\n");
