@@ -12,7 +12,7 @@ use tonic::Status;
 
 use crate::failure::Failure;
 use crate::show::out;
-use crate::{left_behind, user, working_dir};
+use crate::{batch_script, left_behind, user, working_dir};
 
 /// A job file that has been read.
 pub(crate) struct JobFile {
@@ -76,6 +76,10 @@ impl JobFile {
         let definition = jobfile::read_with_files(&text, &options, &read_file)
             .map_err(|faults| failure(faults.iter().map(|fault| fault.show(&name, &text))))?;
         let file = JobFile { name, text, definition, directory: directory.into() };
+        if let Some(fault) = batch_script::in_file(&file.definition.job, &file.directory) {
+            return Err(failure(file.show(&[fault]).into_iter()));
+        }
+
         let mut warnings = jobfile::warnings(file.definition(), system::now_ms());
         warnings.extend(left_behind::in_file(&file.definition.job, &file.directory));
         file.warn(&warnings);

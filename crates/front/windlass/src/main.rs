@@ -3,6 +3,7 @@
 //! This crate is the command line client: it parses arguments, calls a node and prints the response. The crate `daemon` puts a node
 //! together for `up` and `join`. Scheduling decisions do not belong here.
 
+mod batch_script;
 mod checkout;
 mod cli;
 mod commands;

@@ -120,6 +120,10 @@ fn the_index_of_slurm_is_refused_in_a_script_file_too() {
     refused(line(&node, "run --array 1-2 -- env sh slurm.sh"), "$WINDLASS_INDEX");
     refused(line(&node, "run -- sh slurm.sh"), "`-- env sh slurm.sh`");
     done(line(&node, "run -- env sh slurm.sh"));
+    write(&node, "slurm.yaml", "tasks: [{command: [sh, slurm.sh]}]");
+    refused(line(&node, "run --file slurm.yaml"), "`slurm.sh` has `#SBATCH` lines");
+    write(&node, "slurm.yaml", "tasks: [{command: [env, sh, slurm.sh]}]");
+    done(line(&node, "run --file slurm.yaml"));
 }
 
 #[test]

@@ -287,7 +287,7 @@ async fn command(args: &Args, target: &Target, verbose: bool) -> Result<u8, Fail
     if args.job.cwd.is_none() {
         named_files::check_script(&job.tasks[0], here)?;
     }
-    program::refuse_batch_script(&job.tasks[0])?;
+    crate::batch_script::refuse(&job.tasks[0])?;
     let mut originals =
         transfer::upload_per_element(&mut client, &mut job.tasks[0], &listed, here, false).await?;
     originals.extend(transfer::upload(&mut client, &mut job, here, false).await?);

@@ -11,16 +11,11 @@ use std::path::{Path, PathBuf};
 
 use client::addr::Address;
 use model::TaskSpec;
-use model::job::is_shell;
 use model::words::shell_line;
 use task_variables::PATH;
 
-use crate::failure::Failure;
-
 /// How much of a script's first line is read.
 const FIRST_LINE_BYTES: usize = 256;
-/// How much of a script is searched for `#SBATCH`.
-const HEADER_BYTES: u64 = 16 << 10;
 const SHELLS: [&str; 5] = ["sh", "bash", "dash", "ksh", "zsh"];
 /// Words that may precede a command in a shell script.
 const PREFIX_WORDS: [&str; 16] = [
@@ -68,46 +63,6 @@ pub(super) fn use_own_path(task: &mut TaskSpec, node: &str) -> Option<String> {
         }
         Difference::NotFound(hint) => Some(hint),
     }
-}
-
-/// Refuses a task that runs a script for `sbatch`, which would get none of what its `#SBATCH` lines ask for.
-pub(super) fn refuse_batch_script(task: &TaskSpec) -> Result<(), Failure> {
-    let Some(script) = script_file(&task.command) else { return Ok(()) };
-    let header = read_header(&Path::new(&task.cwd).join(script)).unwrap_or_default();
-    if !slurm::has_directives(&header) {
-        return Ok(());
-    }
-
-    let line = shell_line(task.command.iter().map(String::as_str));
-    let message = format!("`{script}` has `#SBATCH` lines, which `run` does not read");
-    Err(Failure::usage(message).hint(format!(
-        "submit it with `sbatch`, which `windlass slurm link DIR` provides; to run it without them, write `-- env {line}`"
-    )))
-}
-
-/// The file that a command runs, by itself or as the argument of a shell.
-fn script_file(command: &[String]) -> Option<&String> {
-    match command {
-        [shell, rest @ ..] if is_shell(shell) => {
-            let is_text = |word: &str| word.starts_with('-') && word.ends_with('c');
-            let is_option = |word: &str| word.starts_with('-') || word == "pipefail";
-            rest.iter()
-                .take_while(|word| !is_text(word.as_str()))
-                .find(|word| !is_option(word.as_str()))
-        }
-        [script, ..] if script.contains('/') => Some(script),
-        _ => None,
-    }
-}
-
-fn read_header(script: &Path) -> Option<Vec<u8>> {
-    // Reading a pipe would block, or take its data.
-    if !script.is_file() {
-        return None;
-    }
-    let mut header = Vec::new();
-    File::open(script).ok()?.take(HEADER_BYTES).read_to_end(&mut header).ok()?;
-    Some(header)
 }
 
 /// The command after a leading `env`, which turns off no check but that for `#SBATCH` lines.
@@ -206,24 +161,6 @@ fn is_same(mine: &Path, other: &Path) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_script_for_sbatch_is_refused() {
-        let dir = tempfile::tempdir().unwrap();
-        let is_refused = |line: &str| {
-            let mut task = TaskSpec::new(line.split(' ').map(str::to_owned).collect());
-            task.cwd = dir.path().display().to_string();
-            refuse_batch_script(&task).is_err()
-        };
-        fs::write(dir.path().join("job.sh"), "#!/bin/sh\n#SBATCH -a 1-3\n").unwrap();
-        fs::write(dir.path().join("submit.sh"), "sbatch <<END\n#SBATCH -a 1-3\nEND\n").unwrap();
-        for line in ["./job.sh", "bash job.sh", "/bin/bash -l job.sh a"] {
-            assert!(is_refused(line), "{line}");
-        }
-        for line in ["cat job.sh", "env ./job.sh", "sh -c ./job.sh", "sh submit.sh job.sh"] {
-            assert!(!is_refused(line), "{line}");
-        }
-    }
 
     fn words(words: &[&str]) -> Vec<String> {
         words.iter().map(|word| (*word).to_owned()).collect()
