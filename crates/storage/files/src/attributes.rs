@@ -7,6 +7,8 @@
 //! file    "windlass attributes" 1 | the hash of the tree | one row for each of its entries, in order
 //! row     mode 2 | seconds since 1970 8 | nanoseconds 4
 //! ```
+//!
+//! The highest bit of a mode says that a task has written the entry. Readers ignore bits that they do not know.
 
 use std::collections::BTreeMap;
 
@@ -21,14 +23,16 @@ const NAME: &[u8] = b"attributes";
 const ROW_BYTES: usize = 14;
 /// The mode of an entry that has no attributes, such as a directory above a destination.
 const NO_MODE: u16 = u16::MAX;
+const WRITTEN: u16 = 1 << 15;
 
 impl StoredTree {
     /// The tree with the attributes of this one's entries, and the chunks of its file.
     pub fn store_attributes(&self) -> Result<(StoredTree, BTreeMap<Hash, Bytes>), Error> {
         let mut file = [MAGIC, &self.id].concat();
         for (_, _, attributes) in self.tree.entries_with_attributes() {
-            let Attributes { mode, modified: (seconds, nanoseconds) } =
-                attributes.unwrap_or(Attributes { mode: NO_MODE, modified: (0, 0) });
+            let Attributes { mode, modified: (seconds, nanoseconds), is_written } = attributes
+                .unwrap_or(Attributes { mode: NO_MODE, modified: (0, 0), is_written: false });
+            let mode = if is_written { mode | WRITTEN } else { mode };
             file.extend(mode.to_le_bytes());
             file.extend(seconds.to_le_bytes());
             file.extend(nanoseconds.to_le_bytes());
@@ -63,7 +67,9 @@ impl StoredTree {
         self.tree.set_attributes(rows.ok_or_else(foreign)?.chunks(ROW_BYTES).map(|mut row| {
             let mode = row.get_u16_le();
             let seconds = row.get_i64_le();
-            (mode != NO_MODE).then(|| Attributes::new(mode.into(), seconds, row.get_u32_le()))
+            let attributes = Attributes::new(mode.into(), seconds, row.get_u32_le());
+            (mode != NO_MODE)
+                .then_some(Attributes { is_written: mode & WRITTEN != 0, ..attributes })
         }));
         Ok(())
     }

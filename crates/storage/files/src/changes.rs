@@ -74,6 +74,13 @@ impl Stamps {
         })
     }
 
+    /// Notes in a tree of entries below `dir` which are not as they were. Without any stamps, it notes nothing.
+    pub fn mark_written(&self, dir: &Path, tree: &mut tree::Tree) {
+        if !self.0.is_empty() {
+            tree.set_written(|path| !self.is_untouched(dir, path));
+        }
+    }
+
     /// The entries below `top` that are not as they were.
     pub(crate) fn changes(&self, top: BorrowedFd<'_>) -> Result<Vec<Change>, Error> {
         let mut changes = Vec::new();

@@ -102,14 +102,22 @@ impl Tree {
         Ok(rest)
     }
 
-    /// Whether there are files among the named paths, and each has one of these fingerprints in its task.
+    /// Whether the file with this path has one of these fingerprints in its task.
+    pub fn is_original(&self, path: &[u8], known: &BTreeSet<u64>) -> bool {
+        let is_known = |entry: &Entry| {
+            known.contains(&fingerprint_in_task(path, entry, self.attributes(path)))
+        };
+        !known.is_empty() && self.get(path).is_some_and(is_known)
+    }
+
+    /// Whether there are files among the named paths, and each is such an original that the task has not written.
     pub fn are_originals(&self, is_named: impl Fn(&[u8]) -> bool, known: &BTreeSet<u64>) -> bool {
         let mut named = self
-            .entries_with_attributes()
-            .filter(|(path, entry, _)| **entry != Entry::Dir && is_named(path))
-            .map(|(path, entry, attributes)| fingerprint_in_task(path, entry, attributes))
+            .entries()
+            .filter(|(path, entry)| **entry != Entry::Dir && is_named(path))
             .peekable();
-        named.peek().is_some() && named.all(|fingerprint| known.contains(&fingerprint))
+        named.peek().is_some()
+            && named.all(|(path, _)| !self.is_written(path) && self.is_original(path, known))
     }
 
     /// Appends `suffix` to the names of these files and links.
@@ -144,7 +152,7 @@ fn fingerprint(path: &Path, entry: &Entry, attributes: Option<Attributes>) -> u6
         Entry::File { chunks, .. } => facts.extend(chunks.as_flattened()),
         Entry::Link(target) => facts.extend(target),
     }
-    if let Some(Attributes { mode, modified: (seconds, _) }) = attributes {
+    if let Some(Attributes { mode, modified: (seconds, _), .. }) = attributes {
         facts.extend(mode.to_le_bytes());
         facts.extend(seconds.to_le_bytes());
     }

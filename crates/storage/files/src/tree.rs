@@ -55,12 +55,15 @@ pub(crate) struct Attributes {
     pub(crate) mode: u16,
     /// When it was last modified, in seconds and nanoseconds.
     pub(crate) modified: (i64, u32),
+    /// Whether a task is known to have written it. It may have kept the content and the time of an upload.
+    pub(crate) is_written: bool,
 }
 
 impl Attributes {
     pub(crate) fn new(mode: u32, seconds: i64, nanoseconds: u32) -> Attributes {
         // Greater numbers have a meaning of their own to the kernel.
-        Attributes { mode: mode as u16 & 0o777, modified: (seconds, nanoseconds.min(999_999_999)) }
+        let modified = (seconds, nanoseconds.min(999_999_999));
+        Attributes { mode: mode as u16 & 0o777, modified, is_written: false }
     }
 }
 
@@ -106,7 +109,25 @@ impl Tree {
 
     /// When the entry with this path was last modified, in seconds and nanoseconds, if that is known.
     pub fn modified(&self, path: &[u8]) -> Option<(i64, u32)> {
-        self.entries.get(path)?.1.map(|attributes| attributes.modified)
+        self.attributes(path).map(|attributes| attributes.modified)
+    }
+
+    /// Whether the task that has left the file or link with this path is known to have written it.
+    pub fn is_written(&self, path: &[u8]) -> bool {
+        self.attributes(path).is_some_and(|attributes| attributes.is_written)
+    }
+
+    /// Notes for each file and link whether a task has written it.
+    pub(crate) fn set_written(&mut self, is_written: impl Fn(&[u8]) -> bool) {
+        for (path, (entry, attributes)) in &mut self.entries {
+            if let Some(attributes) = attributes {
+                attributes.is_written = *entry != Entry::Dir && is_written(path);
+            }
+        }
+    }
+
+    pub(crate) fn attributes(&self, path: &[u8]) -> Option<Attributes> {
+        self.entries.get(path)?.1
     }
 
     pub(crate) fn entry_count(&self) -> usize {

@@ -59,7 +59,8 @@ impl TakenAlong {
         for (bytes, entry) in all.entries() {
             let Ok(path) = str::from_utf8(bytes) else { continue };
             let Some(output) = self.0.get(path) else { continue };
-            let is_untouched = all.modified(bytes) == Some(output.modified)
+            let is_untouched = !all.is_written(bytes)
+                && all.modified(bytes) == Some(output.modified)
                 && FileVersion::of(Path::new(path), entry).content == output.content;
             if is_untouched && is_named(bytes) && !is_input(Path::new(path)) {
                 found.push(path);

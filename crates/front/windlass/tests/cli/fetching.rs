@@ -300,6 +300,20 @@ fn a_task_may_build_on_old_outputs() {
 }
 
 #[test]
+fn an_output_may_be_written_again_with_its_content_and_time() {
+    let node = Home::new().up();
+    std::fs::create_dir(node.home().path().join("work")).unwrap();
+    write(&node, "work/cfg", "c");
+    for _ in 0..3 {
+        let ran = sh(&node, "--upload work --get work/out", "cd work; mkdir -p out; cp -p cfg out");
+        assert!(!ran.to_string().contains("as it was uploaded"), "{ran}");
+        done(ran);
+    }
+    done(line(&node, "artifact get 3 --to clean"));
+    assert_eq!(read(&node, "clean/work/out/cfg"), "c");
+}
+
+#[test]
 fn what_only_a_failure_leaves_is_no_old_result() {
     let node = Home::new().up();
     sh(&node, "--get-optional crash", "touch crash; exit 3");

@@ -58,6 +58,9 @@ struct Note {
     /// Those of `artifacts` that came as files of an upload. The task has to write them anew.
     #[serde(default)]
     uploaded_artifacts: Vec<String>,
+    /// Whether the task gets any files, which have to be told from those that it writes.
+    #[serde(default)]
+    has_uploads: bool,
     /// The task's user, if that is not the node's own.
     owner: Option<u32>,
     /// After a restart of the machine, files may lack what was last written to them.
@@ -77,7 +80,10 @@ impl Note {
     }
 
     fn needs_stamps(&self) -> bool {
-        self.keeps_changes() || !self.uploaded_artifacts.is_empty()
+        let has_artifacts = !self.artifacts.is_empty() || !self.optional_artifacts.is_empty();
+        self.keeps_changes()
+            || !self.uploaded_artifacts.is_empty()
+            || (self.has_uploads && has_artifacts)
     }
 }
 
@@ -174,6 +180,7 @@ impl Directories {
             artifacts: wanted.artifacts,
             optional_artifacts: wanted.optional_artifacts,
             uploaded_artifacts: Vec::new(),
+            has_uploads: !uploads.is_empty() || !per_element.is_empty(),
             owner: owner.map(|(uid, _)| uid),
             boot_id: boot_id(),
             is_dumped: stage.checkpoint.as_ref().is_some_and(|checkpoint| checkpoint.criu),
@@ -211,6 +218,7 @@ impl Directories {
                     .map_err(cannot_make(&dir))?;
             }
             if is_reusable {
+                let common = Arc::clone(&common);
                 self.spares
                     .add(attempt, Filled { dir: dir.clone(), owner, uploads, common, own, stamps });
             }
@@ -218,7 +226,7 @@ impl Directories {
 
         // This follows the stamps, so that what earlier attempts have changed still counts as changed.
         if let Some(checkpoint) = checkpoint {
-            self.restore(&checkpoint, &dir, owner)?;
+            self.restore(&checkpoint, &common, &dir, owner)?;
         }
         hand_over(&dir, owner)?;
         fs::set_permissions(&outer, Permissions::from_mode(0o511)).map_err(cannot_make(&dir))?;
@@ -229,11 +237,19 @@ impl Directories {
     fn restore(
         &self,
         checkpoint: &Tree,
+        uploaded: &Tree,
         dir: &Path,
         owner: Option<(u32, u32)>,
     ) -> Result<(), Error> {
         let saved = SAVED_ARTIFACTS.as_bytes();
-        self.uploads.unpack(&checkpoint.below(saved)?, dir, owner)?;
+        let artifacts = checkpoint.below(saved)?;
+        // An upload that was unpacked again would count as written by the task.
+        let is_changed = |path: &[u8]| {
+            artifacts.is_written(path)
+                || artifacts.get(path) != uploaded.get(path)
+                || artifacts.modified(path) != uploaded.modified(path)
+        };
+        self.uploads.unpack(&artifacts.filter(is_changed)?, dir, owner)?;
 
         let state =
             checkpoint.filter(|path| path.split(|byte| *byte == b'/').next() != Some(saved))?;
@@ -311,8 +327,12 @@ impl Directories {
         }
 
         let stamps = self.stamps(attempt, &note)?;
-        let files::Artifacts { scan, missing, excess } =
+        let files::Artifacts { mut scan, missing, excess } =
             self.scan(&note.dir, &all, &stamps, note.owner)?;
+        // Restoring a dump writes all files.
+        if !note.is_dumped {
+            stamps.mark_written(&note.dir, &mut scan.stored.tree);
+        }
         let is_untouched = |path: &&String| stamps.is_untouched(&note.dir, path.as_bytes());
         Ok(Collected {
             unwritten: note.uploaded_artifacts.iter().find(is_untouched).cloned(),
@@ -347,7 +367,9 @@ impl Directories {
         if paths.is_empty() || note.is_dumped {
             return self.store(attempt, &state);
         }
-        let found = self.scan(&note.dir, &paths, &self.stamps(attempt, &note)?, note.owner)?;
+        let stamps = self.stamps(attempt, &note)?;
+        let mut found = self.scan(&note.dir, &paths, &stamps, note.owner)?;
+        stamps.mark_written(&note.dir, &mut found.scan.stored.tree);
         if let Some(excess) = found.excess {
             return Err(Error::Invalid(excess));
         }
