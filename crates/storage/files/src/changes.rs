@@ -65,10 +65,13 @@ impl Stamps {
 
     /// Whether the entry with this path below `dir` is as it was.
     pub fn is_untouched(&self, dir: &Path, path: &[u8]) -> bool {
+        beneath::top(dir).is_ok_and(|top| self.is_untouched_below(top.as_fd(), path))
+    }
+
+    pub(crate) fn is_untouched_below(&self, top: BorrowedFd<'_>, path: &[u8]) -> bool {
         let (parent, name) = beneath::split(path);
-        let Ok(top) = beneath::top(dir) else { return false };
-        let found = beneath::dir(top.as_fd(), parent)
-            .and_then(|dir| statat(dir, name, AtFlags::SYMLINK_NOFOLLOW));
+        let found =
+            beneath::dir(top, parent).and_then(|dir| statat(dir, name, AtFlags::SYMLINK_NOFOLLOW));
         found.is_ok_and(|stat| {
             self.0.contains(&stamp(path, FileType::from_raw_mode(stat.st_mode), &stat))
         })

@@ -18,6 +18,7 @@ mod git;
 mod hash_cache;
 mod ignored;
 mod left_out;
+mod links;
 pub mod lists;
 mod matching;
 mod originals;

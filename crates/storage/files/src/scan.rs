@@ -23,6 +23,7 @@ use crate::error::Error;
 use crate::hash_cache::HashCache;
 use crate::ignored::Ignored;
 use crate::left_out::LeftOut;
+use crate::links::{self, Targets};
 use crate::select::{Selection, select};
 use crate::tree::{self, Attributes, Entry, StoredTree, Tree};
 use crate::{beneath, parallel};
@@ -124,7 +125,25 @@ impl Scan {
         stamps: &Stamps,
         owner: Option<u32>,
     ) -> Result<Artifacts<'a>, Error> {
-        let top = Top { dir: beneath::top(dir)?, owner };
+        Scan::named(Top { dir: beneath::top(dir)?, owner }, texts, stamps, false)
+    }
+
+    /// The same for a directory that is about to be removed. A link to what would be lost becomes a copy of that.
+    pub fn final_artifacts<'a>(
+        dir: &Path,
+        texts: &'a [String],
+        stamps: &Stamps,
+        owner: Option<u32>,
+    ) -> Result<Artifacts<'a>, Error> {
+        Scan::named(Top { dir: beneath::top(dir)?, owner }, texts, stamps, true)
+    }
+
+    fn named<'a>(
+        top: Top,
+        texts: &'a [String],
+        stamps: &Stamps,
+        is_final: bool,
+    ) -> Result<Artifacts<'a>, Error> {
         let (changed, named): (Vec<_>, Vec<_>) =
             texts.iter().partition(|text| *text == TaskFiles::CHANGED);
         let wanted = named.iter().map(|text| Wanted::new(text)).collect::<Result<Vec<_>, _>>()?;
@@ -135,11 +154,29 @@ impl Scan {
             excess = add_changes(stamps.changes(top.dir.as_fd())?, &mut found);
         }
 
+        let targets = if is_final && excess.is_none() {
+            top.lost_targets(&found, stamps)
+        } else {
+            Targets::new()
+        };
+        let mut copied = Found::new();
+        for target in targets.values() {
+            let path = String::from_utf8_lossy(target).into_owned();
+            top.find(&Wanted { path, pattern: None }, &mut copied)?;
+        }
+        copied.retain(|path, _| !found.contains_key(path));
+        found.extend(copied.clone());
+
         let mut left_out = LeftOut::default();
-        let scan = Scan::new(top, found, None, <[u8]>::to_vec, |why| {
+        let mut scan = Scan::new(top, found, None, <[u8]>::to_vec, |why| {
             left_out.add(&why);
             Ok(())
         })?;
+        if !targets.is_empty() {
+            let is_named = |path: &[u8]| !copied.contains_key(path);
+            let tree = links::with_copies(&scan.stored.tree, is_named, &targets, &mut left_out)?;
+            scan.stored = tree.store()?;
+        }
         let missing = wanted.iter().position(|one| !one.is_in(&scan.stored.tree));
         Ok(Artifacts {
             scan: Scan { left_out, ..scan },
@@ -442,6 +479,32 @@ impl Top {
             Err(Errno::NOENT | Errno::NOTDIR | Errno::LOOP) => Ok(None),
             Err(error) => Err(unreadable(path, error)),
         }
+    }
+
+    /// What the links among `found` lead to, unless they get there by what is found too, or is as in `stamps`.
+    fn lost_targets(&self, found: &Found, stamps: &Stamps) -> Targets {
+        let read = |path: &[u8]| match self.link(path) {
+            Ok(Entry::Link(text)) => Some(text),
+            _ => None,
+        };
+        let is_lost = |path: &[u8]| {
+            !found.contains_key(path) && !stamps.is_untouched_below(self.dir.as_fd(), path)
+        };
+
+        let mut targets = Targets::new();
+        for (link, _) in found.iter().filter(|(_, kind)| **kind == FileType::Symlink) {
+            let Some((way, target)) = links::resolve(link, read) else { continue };
+            let is_above = target.is_empty() || link.starts_with(&[&target[..], b"/"].concat());
+            let has_content =
+                matches!(self.kind(&target), Ok(Some(FileType::RegularFile | FileType::Directory)));
+            if has_content
+                && !is_above
+                && (is_lost(&target) || way.iter().any(|step| is_lost(step)))
+            {
+                targets.insert(link.clone(), target);
+            }
+        }
+        targets
     }
 
     /// Adds everything that a path or a pattern names, with what lies below it.

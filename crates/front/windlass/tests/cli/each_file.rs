@@ -300,11 +300,14 @@ fn keep_order_prints_nothing_for_an_element_whose_last_attempt_was_silent() {
 }
 
 #[test]
-fn a_link_to_a_file_that_was_not_kept_replaces_nothing() {
+fn a_link_arrives_with_its_file_or_replaces_nothing() {
     let node = with_files(&[("a.txt", "a"), ("a.out", "earlier")]);
     let task = "echo new > real; ln -s real $2.out";
-    refused(script(&node, "--each-file *.txt --get {.}.out", task), "`a.out` is a link to `real`");
+    let flags = "--each-file *.txt --get {.}.out";
+    refused(script(&node, flags, "ln -s real $2.out"), "`a.out` is a link to `real`");
     assert_eq!(read(&node, "a.out"), "earlier");
+    done(script(&node, flags, task));
+    assert_eq!(read(&node, "a.out"), "new\n");
 
     let flags = ["run", "--upload", "a.txt", "--get", "a.out", "--get", "real"];
     done(node.windlass(&[&flags[..], &["--", "sh", "-c", task, "sh", "", "a"]].concat()));

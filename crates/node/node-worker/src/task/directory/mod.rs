@@ -328,7 +328,7 @@ impl Directories {
 
         let stamps = self.stamps(attempt, &note)?;
         let files::Artifacts { mut scan, missing, excess } =
-            self.scan(&note.dir, &all, &stamps, note.owner)?;
+            self.scan(|| Scan::final_artifacts(&note.dir, &all, &stamps, note.owner), &note.dir)?;
         // Restoring a dump writes all files.
         if !note.is_dumped {
             stamps.mark_written(&note.dir, &mut scan.stored.tree);
@@ -350,8 +350,9 @@ impl Directories {
             return Err(Error::Missing);
         }
         let all = [".".to_owned()];
+        let dir = checkpoint_dir(&note.dir);
         let state =
-            self.scan(&checkpoint_dir(&note.dir), &all, &Stamps::default(), note.owner)?.scan;
+            self.scan(|| Scan::artifacts(&dir, &all, &Stamps::default(), note.owner), &dir)?.scan;
         let left_out = state.left_out.to_string();
         if !left_out.is_empty() {
             return Err(Error::Invalid(left_out));
@@ -368,7 +369,8 @@ impl Directories {
             return self.store(attempt, &state);
         }
         let stamps = self.stamps(attempt, &note)?;
-        let mut found = self.scan(&note.dir, &paths, &stamps, note.owner)?;
+        let mut found =
+            self.scan(|| Scan::artifacts(&note.dir, &paths, &stamps, note.owner), &note.dir)?;
         stamps.mark_written(&note.dir, &mut found.scan.stored.tree);
         if let Some(excess) = found.excess {
             return Err(Error::Invalid(excess));
@@ -385,15 +387,13 @@ impl Directories {
         Ok(Stamps::from_bytes(&bytes))
     }
 
-    /// Finds artifacts. If some cannot be read, they may be private files of another user in a container.
+    /// Finds artifacts in `dir`. If some cannot be read, they may be private files of another user in a container.
     fn scan<'a>(
         &self,
+        find: impl Fn() -> Result<files::Artifacts<'a>, Error>,
         dir: &Path,
-        paths: &'a [String],
-        stamps: &Stamps,
-        owner: Option<u32>,
     ) -> Result<files::Artifacts<'a>, Error> {
-        let found = Scan::artifacts(dir, paths, stamps, owner);
+        let found = find();
         let is_whole = found.as_ref().is_ok_and(|found| found.scan.left_out.to_string().is_empty());
         let Some(engine) = &self.engine else { return found };
         if is_whole || rustix::process::geteuid().is_root() {
@@ -403,7 +403,7 @@ impl Directories {
         if let Err(error) = engine.reclaim_tree(dir) {
             tracing::warn!(%error, dir = %dir.display(), "the files of other users could not be made readable");
         }
-        Scan::artifacts(dir, paths, stamps, owner)
+        find()
     }
 
     /// Whether CRIU dumps the attempt.
