@@ -16,6 +16,8 @@ const NAMED_MAX: usize = 3;
 pub struct Ignored {
     top: PathBuf,
     paths: Vec<PathBuf>,
+    /// What other uploads send.
+    sent: Vec<PathBuf>,
     /// Why git could not tell whether it tracks any of them.
     pub git_failure: Option<String>,
 }
@@ -31,6 +33,16 @@ impl Ignored {
         }
     }
 
+    /// Notes that another upload sends the file or directory with this path.
+    pub fn except(&mut self, path: &Path) {
+        // The path may be a link, which is ignored under its own name.
+        let Ok(path) = std::path::absolute(path) else { return };
+        let parent = path.parent().and_then(|parent| parent.canonicalize().ok());
+        if let Some((parent, name)) = parent.zip(path.file_name()) {
+            self.sent.push(parent.join(name));
+        }
+    }
+
     /// Counts the files on the disk, and names the largest entries; `None` if there are no files.
     pub fn summary(&self) -> Option<String> {
         let mut sizes = Vec::new();
@@ -39,7 +51,13 @@ impl Ignored {
         for top in &self.paths {
             let mut waiting = vec![top.clone()];
             let mut bytes = 0u64;
+            let files_before = files;
+            let mut is_any_sent = false;
             while let Some(path) = waiting.pop() {
+                if self.sent.contains(&path) {
+                    is_any_sent = true;
+                    continue;
+                }
                 let Ok(meta) = fs::symlink_metadata(&path) else { continue };
                 if !meta.is_dir() {
                     files += 1;
@@ -50,7 +68,9 @@ impl Ignored {
                 let counted = entries.take((COUNTED_MAX + 1).saturating_sub(seen));
                 waiting.extend(counted.inspect(|_| seen += 1).map(|entry| entry.path()));
             }
-            sizes.push((Reverse(bytes), top.strip_prefix(&self.top).unwrap_or(top)));
+            if files > files_before || !is_any_sent {
+                sizes.push((Reverse(bytes), top.strip_prefix(&self.top).unwrap_or(top)));
+            }
         }
         if files == 0 {
             return None;

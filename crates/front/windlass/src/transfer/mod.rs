@@ -136,27 +136,30 @@ pub(crate) async fn upload(
     }
 
     let mut trees: BTreeMap<String, (Hash, Hash)> = BTreeMap::new();
-    let tasks = job.tasks.iter_mut().filter(|task| !task.files.uploads.is_empty());
-    let uploads = tasks.flat_map(|task| &mut task.files.uploads);
-    for upload in uploads.filter(|upload| upload.tree.is_none()) {
-        if !trees.contains_key(&upload.path) {
-            let (ids, read) = upload_path(client, upload, base, dry_run).await?;
-            originals.extend(read);
-            trees.insert(upload.path.clone(), ids);
-        }
+    for task in job.tasks.iter_mut().filter(|task| !task.files.uploads.is_empty()) {
+        let source = |upload: &Upload| Some(base.join(Upload::parts(&upload.path).ok()?.0));
+        let sources = Vec::from_iter(task.files.uploads.iter().filter_map(source));
+        for upload in task.files.uploads.iter_mut().filter(|upload| upload.tree.is_none()) {
+            if !trees.contains_key(&upload.path) {
+                let (ids, read) = upload_path(client, upload, &sources, base, dry_run).await?;
+                originals.extend(read);
+                trees.insert(upload.path.clone(), ids);
+            }
 
-        let (tree, attributes) = trees[&upload.path];
-        upload.tree = Some(tree);
-        upload.attributes = Some(attributes);
+            let (tree, attributes) = trees[&upload.path];
+            upload.tree = Some(tree);
+            upload.attributes = Some(attributes);
+        }
     }
     Ok(originals)
 }
 
 /// Scans one upload, and sends it unless it is a `dry_run`. Returns the ids of its tree and of its
-/// attributes, and its files.
+/// attributes, and its files. `sources` are the paths of all uploads of its task.
 async fn upload_path(
     client: &mut Client,
     upload: &Upload,
+    sources: &[PathBuf],
     base: &Path,
     dry_run: bool,
 ) -> Result<((Hash, Hash), Vec<Original>), Failure> {
@@ -169,11 +172,16 @@ async fn upload_path(
     let cache = hash_cache(&path);
     let scanned = Scan::upload_cached(&path, &to, cache.as_ref())
         .and_then(|scan| Ok((scan.attributes()?, scan)));
-    let (attributes, scan) = scanned.map_err(|error| match error {
+    let (attributes, mut scan) = scanned.map_err(|error| match error {
         Error::Invalid(_) if path.is_dir() => Failure::usage(format!("cannot {what}: {error}"))
             .hint("leave files out with a `.windlassignore` in that directory"),
         error => Failure::usage(format!("cannot {what}: {error}")),
     })?;
+    if path.is_dir() {
+        for source in sources.iter().filter(|source| **source != path) {
+            scan.ignored.except(source);
+        }
+    }
     note_ignored(named, &scan);
     if let Some(cache) = &cache {
         cache.save();

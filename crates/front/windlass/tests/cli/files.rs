@@ -309,6 +309,8 @@ fn what_an_upload_leaves_out_is_said() {
     let run = words("run --upload project -- true");
     let shown = node.windlass(&run).to_string();
     assert!(shown.contains("the upload of `project` leaves out 1 file, 0 B: `big.log`"), "{shown}");
+    let both = node.windlass(&words("run --upload project --upload project/big.log -- true"));
+    assert!(!both.to_string().contains("leaves out"), "{both}");
     write(&node, "project/.windlassignore", "*\n");
     assert!(node.windlass(&run).to_string().contains("leaves out 6 files"));
 }
