@@ -2,6 +2,8 @@
 
 use std::borrow::Cow;
 use std::collections::{BTreeSet, HashMap};
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, Once, PoisonError};
 
@@ -15,7 +17,7 @@ use proto::api::{ElementArtifacts, GetRunResponse, RunSummary};
 use super::edits::Edits;
 use super::get::{Get, Layout};
 use super::leftovers::Leftovers;
-use super::origins::Origins;
+use super::origins::{OfOtherRuns, Origins};
 use super::{Destination, InPlace, get_run, record};
 use crate::failure::Failure;
 use crate::show::out;
@@ -31,6 +33,8 @@ pub(crate) struct Download {
     in_place: InPlace,
     edits: Mutex<Edits>,
     leftovers: Mutex<Leftovers>,
+    /// The only places to which an element writes that was fetched before; `None` if all are fetched anew.
+    of_other_runs: Option<OfOtherRuns>,
     note_of_unwritten: Once,
     note_of_taken_along: Once,
 }
@@ -58,6 +62,7 @@ impl Download {
             in_place: InPlace::default(),
             edits: Mutex::new(edits),
             leftovers: Mutex::new(Leftovers::new(origins)),
+            of_other_runs: None,
             note_of_unwritten: Once::new(),
             note_of_taken_along: Once::new(),
         }
@@ -77,9 +82,57 @@ impl Download {
         let Some(known) = record::read(&self.run) else { return };
         let is_whole = self.run.ended_ms > 0 && elements as u64 == self.run.elements;
         if is_whole && std::env::current_dir().is_ok_and(|current| current == known.directory) {
-            let fetched = Destination { fetched_before_ms: latest_placed_ms + 1, ..known };
-            record::write(&self.run, &fetched);
+            known.record_fetched(&self.run, latest_placed_ms);
         }
+    }
+
+    /// Leaves out the files that were fetched before, unless the download of another run has replaced them.
+    pub(super) fn skip_fetched(&mut self, elements: &mut Vec<ElementArtifacts>) {
+        let Destination { fetched_before_ms, fetched_runs, .. } = &self.destination;
+        let is_new = |element: &ElementArtifacts| element.placed_ms >= *fetched_before_ms;
+        if elements.iter().all(is_new) {
+            return;
+        }
+
+        let others = self.leftovers().origins().of_other_runs(fetched_runs);
+        elements.retain(|element| is_new(element) || self.may_be_replaced(element, &others));
+        self.of_other_runs = Some(others);
+    }
+
+    /// Decides without the element's list of files, which may no longer be stored.
+    fn may_be_replaced(&self, element: &ElementArtifacts, others: &OfOtherRuns) -> bool {
+        let Ok(values) = self.values(element) else { return false };
+        let layout = Download::layout(element);
+        let has_other = |get: &Get| {
+            let mut local = self.top(get, layout);
+            let is_renamed = matches!(layout, Layout::Single) && get.here.is_some();
+            if !is_renamed && get.path != TaskFiles::CHANGED {
+                let text = get.path_with(&values).unwrap_or_default();
+                local.extend(
+                    text.split('/').take_while(|name| !is_pattern(name) && !name.contains('\\')),
+                );
+            }
+            others.has_any_at(&local)
+        };
+        !element.is_unsuccessful && self.destination.gets.iter().any(has_other)
+    }
+
+    fn layout(element: &ElementArtifacts) -> Layout {
+        match element.index {
+            _ if element.is_in_place => Layout::InPlace,
+            Some(index) => Layout::ByIndex(index),
+            None => Layout::Single,
+        }
+    }
+
+    /// Where the paths of a `--get` start on this machine, or the new name of its path.
+    fn top(&self, get: &Get, layout: Layout) -> PathBuf {
+        let mut top =
+            self.destination.directory.join(get.here.as_deref().unwrap_or(Path::new(".")));
+        if let Layout::ByIndex(index) = layout {
+            top.push(index.to_string());
+        }
+        top
     }
 
     /// Whether a `--get` has a `=HERE`.
@@ -96,18 +149,10 @@ impl Download {
         self.note_unwritten(element, all);
         let values = self.values(element)?;
         let made = self.made_by(element, all, &values)?;
-        let layout = match element.index {
-            _ if element.is_in_place => Layout::InPlace,
-            Some(index) => Layout::ByIndex(index),
-            None => Layout::Single,
-        };
+        let layout = Download::layout(element);
         let one = |get: &Get| {
             let (dir, tree) = get.place(&made, &self.destination.directory, &values, layout)?;
-            let mut top =
-                self.destination.directory.join(get.here.as_deref().unwrap_or(Path::new(".")));
-            if let Layout::ByIndex(index) = layout {
-                top.push(index.to_string());
-            }
+            let top = self.top(get, layout);
             let is_renamed = matches!(layout, Layout::Single) && get.here.is_some();
             if let Some(named) = Download::named_directory(get, element, all, &values) {
                 let local = if is_renamed { top.clone() } else { top.join(&named) };
@@ -295,6 +340,11 @@ impl Download {
         }
 
         let mut tree = tree.without_originals(dir, &self.destination.originals)?;
+        if let Some(others) = &self.of_other_runs
+            && element.placed_ms < self.destination.fetched_before_ms
+        {
+            tree = tree.filter(|path| others.has_any_at(&dir.join(OsStr::from_bytes(path))))?;
+        }
         if element.is_in_place {
             tree = self.in_place.claim(&element.id, dir, tree)?;
         }

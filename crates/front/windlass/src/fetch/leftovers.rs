@@ -52,6 +52,10 @@ impl Leftovers {
         Leftovers { origins, paths: BTreeMap::new(), sweeps: BTreeMap::new() }
     }
 
+    pub(super) fn origins(&self) -> &Origins {
+        &self.origins
+    }
+
     /// Notes what is in `local`, but not in the directory `named` of `all`. `inputs` are the paths in the task
     /// that the user has uploaded on purpose.
     pub(super) fn compare(

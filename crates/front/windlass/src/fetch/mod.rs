@@ -41,6 +41,9 @@ pub(crate) struct Destination {
     /// The files of elements that were placed before this time are there already. A rerun leaves those alone that it
     /// inherits, which the user may have edited since.
     fetched_before_ms: u64,
+    /// The runs whose downloads have brought those, by the times of their submission.
+    #[serde(default)]
+    fetched_runs: BTreeSet<u64>,
     /// When the run was submitted. The clock of the cluster may differ from the one that local files go by.
     submitted_ms: Option<u64>,
     /// The fingerprints of the uploaded files that may come back.
@@ -61,6 +64,7 @@ impl Destination {
             directory: std::env::current_dir().unwrap_or_default(),
             gets,
             fetched_before_ms: 0,
+            fetched_runs: BTreeSet::new(),
             submitted_ms: None,
             originals: BTreeSet::new(),
             taken_along: TakenAlong::default(),
@@ -113,6 +117,13 @@ impl Destination {
         self.fetched_before_ms = 0;
     }
 
+    /// Notes that the files of a run are there, up to those of the element that was placed last.
+    fn record_fetched(mut self, run: &RunSummary, latest_placed_ms: u64) {
+        self.fetched_before_ms = latest_placed_ms + 1;
+        self.fetched_runs.insert(run.submitted_ms);
+        record::write(run, &self);
+    }
+
     /// Notes it for the reruns of a run that has just been submitted.
     pub(crate) async fn remember(&self, client: &Client, run: u64) {
         let summary = summary(client, &run.to_string()).await;
@@ -142,20 +153,19 @@ impl Destination {
         record::write(&summary, self);
 
         let mut elements = transfer::list(client, id, false).await.map_err(later)?.elements;
-        elements.retain(|element| element.placed_ms >= self.fetched_before_ms);
-        let latest_ms = elements.iter().map(|element| element.placed_ms).max();
+        let placed = elements.iter().map(|element| element.placed_ms);
+        let latest_ms = placed.max().filter(|latest_ms| *latest_ms >= self.fetched_before_ms);
+        let mut download = Download::new(self.clone(), run);
+        download.skip_fetched(&mut elements);
         InPlace::drop_unsuccessful(&mut elements);
 
-        let download = Arc::new(Download::new(self.clone(), run));
+        let download = Arc::new(download);
         let shared = download.clone();
         let place = move |element: &ElementArtifacts, all: files::Tree| shared.place(element, &all);
         transfer::download_all(client, &elements, place).await.map_err(later)?;
         note_unsuccessful(&elements);
         if let Some(latest_ms) = latest_ms {
-            record::write(
-                &summary,
-                &Destination { fetched_before_ms: latest_ms + 1, ..self.clone() },
-            );
+            self.clone().record_fetched(&summary, latest_ms);
         }
         download.finish(id, true)
     }

@@ -32,6 +32,20 @@ pub(super) struct Origins {
     comparisons_left: usize,
 }
 
+/// The files that are as the downloads of other runs have left them.
+pub(super) struct OfOtherRuns {
+    directory: PathBuf,
+    paths: BTreeSet<PathBuf>,
+}
+
+impl OfOtherRuns {
+    /// Whether one of them is at this path, or below it.
+    pub(super) fn has_any_at(&self, path: &Path) -> bool {
+        let absolute: PathBuf = self.directory.join(path).components().collect();
+        self.paths.range(absolute.clone()..).next().is_some_and(|next| next.starts_with(&absolute))
+    }
+}
+
 /// The time of submission tells the runs of different clusters apart.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 struct Run {
@@ -114,6 +128,15 @@ impl Origins {
             remaining.push((shown.components().collect(), is_result && is_repeated));
         }
         remaining
+    }
+
+    /// The files of all runs but those that were submitted at these times.
+    pub(super) fn of_other_runs(&self, own: &BTreeSet<u64>) -> OfOtherRuns {
+        let others = self.earlier.iter().filter(|(key, origin)| {
+            !own.contains(&origin.run.submitted_ms) && Stamp::of(key) == Some(origin.stamp)
+        });
+        let paths = others.map(|(key, _)| PathBuf::from(key)).collect();
+        OfOtherRuns { directory: self.directory.clone(), paths }
     }
 
     /// Whether a file is as an earlier download has left it.

@@ -127,6 +127,20 @@ fn a_rerun_leaves_alone_what_was_fetched_later() {
 }
 
 #[test]
+fn a_rerun_notices_another_run_in_the_place_of_what_it_inherits() {
+    for (get, first) in [("m-{s}", "m-1"), ("m-*", "1/m-1")] {
+        let node = Home::new().up();
+        let flags = format!("--matrix s=1,2 --get {get}");
+        let script =
+            "test $WINDLASS_INDEX$WINDLASS_RUN != 21 && printf $WINDLASS_RUN > m-$WINDLASS_ITEM_S";
+        sh(&node, &flags, script);
+        done(sh(&node, &flags, script));
+        refused(line(&node, "rerun --failed --wait 1"), &format!("`{first}` is kept"));
+        assert_eq!([read(&node, first), read(&node, &format!("{first}.run-3"))], ["2", "1"]);
+    }
+}
+
+#[test]
 fn what_a_failure_has_left_replaces_nothing() {
     let node = Home::new().up();
     write(&node, "out", "good");
