@@ -68,6 +68,11 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     let (Command::Ls { id, .. } | Command::Get { id, .. }) = &args.command;
     client::check_id(id)?;
     let mut client = Client::connect(&target).await?;
+    // These come first, so that an element which succeeds meanwhile is in one of the lists.
+    let unsuccessful = match &args.command {
+        Command::Get { succeeded: true, .. } => Some(fetch::unsuccessful(&mut client, id).await?),
+        _ => None,
+    };
     let listed =
         transfer::list(&mut client, id, matches!(args.command, Command::Ls { .. })).await?;
     let is_any_gone = listed.elements.iter().any(|element| element.is_gone);
@@ -88,7 +93,7 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
             );
         }
         Command::Get { to, by_index, succeeded, .. } => {
-            get(&mut client, id, listed.elements, to.as_deref(), *by_index, *succeeded).await?;
+            get(&mut client, id, listed.elements, to.as_deref(), *by_index, unsuccessful).await?;
             if listed.incomplete > 0 && !*succeeded {
                 return Err(incomplete(id, listed.incomplete));
             }
@@ -111,13 +116,14 @@ fn incomplete(id: &str, count: u64) -> Failure {
     .hint(format!("`windlass artifact get '{id}' --succeeded` fetches only those of the others"))
 }
 
+/// With `unsuccessful`, only the elements that have succeeded are fetched, and the places of those are checked.
 async fn get(
     client: &mut Client,
     id: &str,
     mut elements: Vec<ElementArtifacts>,
     to: Option<&Path>,
     by_index: bool,
-    only_succeeded: bool,
+    unsuccessful: Option<Vec<ElementArtifacts>>,
 ) -> Result<(), Failure> {
     let download = Arc::new(Download::here(client, id).await?);
     let is_as_asked = to.is_none() && !by_index;
@@ -127,11 +133,13 @@ async fn get(
     let to = to.unwrap_or(Path::new("."));
     let has_several_tasks = elements.iter().any(|element| element.task != elements[0].task);
     let has_several = elements.len() > 1;
-    for element in &mut elements {
-        element.is_in_place &= renames || (has_several && !by_index);
-    }
-    if only_succeeded {
+    let mut left_out = Vec::new();
+    if let Some(unsuccessful) = unsuccessful {
         elements.retain(|element| !element.is_unsuccessful);
+        left_out = unsuccessful;
+    }
+    for element in elements.iter_mut().chain(&mut left_out) {
+        element.is_in_place &= renames || (has_several && !by_index);
     }
     let is_any_dropped = InPlace::drop_unsuccessful(&mut elements);
 
@@ -154,6 +162,10 @@ async fn get(
         let tree = shared.admit(element, &dir, tree)?;
         Ok(vec![(dir, tree)])
     };
+    for element in &left_out {
+        // An element whose paths are invalid has no place that could hold an older file.
+        let _ = place(element, files::Tree::default());
+    }
     let (files, bytes) = transfer::download_all(client, &elements, place).await?;
     if is_as_asked {
         download.note_fetched(listed, latest_placed_ms);

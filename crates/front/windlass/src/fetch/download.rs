@@ -270,6 +270,13 @@ impl Download {
         }
 
         let text = normal_path(&values.fill_pattern(path)?)?;
+        // An element that is left out has not got to edit its input in place.
+        if element.artifacts.is_none()
+            && !text.is_empty()
+            && self.uploads(element, values).contains(&PathBuf::from(&text))
+        {
+            return None;
+        }
         if !text.is_empty() && text != TaskFiles::CHANGED {
             return Some(text);
         }

@@ -9,7 +9,7 @@ mod origins;
 mod record;
 mod taken_along;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -19,10 +19,10 @@ pub(crate) use download::Download;
 use files::{FileVersion, Original};
 pub(crate) use get::Get;
 pub(crate) use in_place::InPlace;
-use model::TaskFiles;
 use model::job::sweep::may_name;
 use model::text::size;
-use proto::api::{ElementArtifacts, GetRunRequest, GetRunResponse, RunSummary};
+use model::{JobSpec, TaskFiles, TaskState};
+use proto::api::{ElementArtifacts, ElementStatus, GetRunRequest, GetRunResponse, RunSummary};
 use serde::{Deserialize, Serialize};
 use taken_along::TakenAlong;
 use uuid::Uuid;
@@ -30,6 +30,9 @@ use uuid::Uuid;
 use crate::failure::{Failure, exit};
 use crate::show::out;
 use crate::transfer;
+
+/// For how many elements without success it is checked what lies in their places.
+const UNSUCCESSFUL_MAX: u32 = 10_000;
 
 /// What is fetched of a run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -171,6 +174,40 @@ impl Destination {
     }
 }
 
+/// The selected elements that should have artifacts, but are unfinished or have not succeeded. Each is described as one
+/// that has succeeded without any files, so that those of earlier runs are found in its place.
+pub(crate) async fn unsuccessful(
+    client: &mut Client,
+    id: &str,
+) -> Result<Vec<ElementArtifacts>, Failure> {
+    let states = TaskState::ALL
+        .into_iter()
+        .filter(|state| !matches!(state, TaskState::Succeeded | TaskState::Skipped));
+    let request = GetRunRequest {
+        id: id.to_owned(),
+        limit: UNSUCCESSFUL_MAX,
+        states: states.map(|state| state.to_string()).collect(),
+        ..Default::default()
+    };
+    let run = look_up(client, request).await?;
+    let job = run.job.and_then(|job| JobSpec::try_from(job).ok()).unwrap_or_default();
+    let tasks = job.tasks.iter().filter(|task| !task.files.artifacts.is_empty());
+    let tasks: HashMap<_, _> = tasks.map(|task| (task.name.as_str(), task)).collect();
+
+    let describe = |element: ElementStatus| {
+        let task = tasks.get(element.task.as_str())?;
+        Some(ElementArtifacts {
+            index: element.id.ends_with(']').then_some(element.index),
+            is_in_place: task.has_artifacts_in_place(),
+            item: element.item.filter(|_| task.has_files_per_element()).unwrap_or_default(),
+            id: element.id,
+            task: element.task,
+            ..Default::default()
+        })
+    };
+    Ok(run.elements.into_iter().filter_map(describe).collect())
+}
+
 /// Such files are fetched, since a report or a log tells what went wrong.
 fn note_unsuccessful(elements: &[ElementArtifacts]) {
     if let Some(first) = elements.iter().find(|one| one.is_unsuccessful && has_files(one)) {
@@ -229,7 +266,11 @@ async fn summary(client: &Client, id: &str) -> Option<RunSummary> {
 }
 
 async fn get_run(client: &mut Client, id: &str) -> Result<GetRunResponse, Failure> {
-    let request = GetRunRequest { id: id.to_owned(), limit: 1, ..Default::default() };
+    look_up(client, GetRunRequest { id: id.to_owned(), limit: 1, ..Default::default() }).await
+}
+
+async fn look_up(client: &mut Client, request: GetRunRequest) -> Result<GetRunResponse, Failure> {
+    let id = &request.id;
     let mut backoff = Retry::new();
     loop {
         match client.rpc.get_run(request.clone()).await {

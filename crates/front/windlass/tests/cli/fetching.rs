@@ -264,6 +264,22 @@ fn an_element_without_files_does_not_keep_those_of_an_earlier_run() {
     }
 }
 
+#[test]
+fn an_element_that_is_left_out_does_not_keep_the_files_of_an_earlier_run() {
+    for (get, old) in [("m-*", "2/m-2"), ("m-*=all", "all/2/m-2"), ("m-{s}", "m-2")] {
+        let node = Home::new().up();
+        let flags = format!("--matrix s=1,2,3 --get {get}");
+        let script = "test $WINDLASS_INDEX$WINDLASS_RUN != 22 && touch m-$WINDLASS_ITEM_S";
+        done(sh(&node, &flags, script));
+        done(sh(&node, &format!("-d {flags}"), script));
+        line(&node, "wait 2");
+        refused(line(&node, "artifact get 2 --succeeded"), &format!("not from `2`: `{old}`"));
+
+        std::fs::remove_file(node.home().path().join(old)).unwrap();
+        done(line(&node, "artifact get 2 --succeeded"));
+    }
+}
+
 /// A node after a run that has left `model` and `log` in `work/out`.
 fn with_old_outputs() -> Node {
     let node = Home::new().up();
