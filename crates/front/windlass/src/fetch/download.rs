@@ -290,7 +290,7 @@ impl Download {
         let may_go_into_directory =
             is_renamed && !is_pattern(text) && all.get(text.as_bytes()) != Some(&Entry::Dir);
         if !(may_go_into_directory && local.is_dir()) {
-            self.leftovers().compare_with_earlier(&local, text, all);
+            self.leftovers().compare_with_earlier(&local, text, all, &self.destination.originals);
         }
     }
 

@@ -84,8 +84,14 @@ impl Leftovers {
     }
 
     /// Notes what earlier downloads have left of a path or pattern, as [`Origins::remaining`] finds it.
-    pub(super) fn compare_with_earlier(&mut self, local: &Path, text: &str, all: &Tree) {
-        for (path, is_result) in self.origins.remaining(local, text, all) {
+    pub(super) fn compare_with_earlier(
+        &mut self,
+        local: &Path,
+        text: &str,
+        all: &Tree,
+        originals: &BTreeSet<u64>,
+    ) {
+        for (path, is_result) in self.origins.remaining(local, text, all, originals) {
             *self.paths.entry(path).or_default() |= is_result;
         }
     }

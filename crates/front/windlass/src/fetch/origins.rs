@@ -80,12 +80,13 @@ impl Origins {
     /// `local` is where a path arrives, or the directory in which a pattern starts.
     ///
     /// They pass for results if the element brings only new versions of files of the same run, or nothing. An element
-    /// that brings anything else adds to a collection.
+    /// that brings anything else adds to a collection. The `originals` of its upload, such as a `.gitkeep`, do not count.
     pub(super) fn remaining(
         &mut self,
         local: &Path,
         text: &str,
         all: &Tree,
+        originals: &BTreeSet<u64>,
     ) -> Vec<(PathBuf, bool)> {
         if self.earlier.is_empty() {
             return Vec::new();
@@ -103,6 +104,9 @@ impl Origins {
         for (path, _) in
             all.entries().filter(|(path, entry)| **entry != Entry::Dir && is_named(path))
         {
+            if all.is_original(path, originals) {
+                continue;
+            }
             let rest = String::from_utf8_lossy(path.get(there.len()..).unwrap_or_default());
             replaced.insert(self.earlier.get(&format!("{here}{rest}")).map(|origin| origin.run));
         }

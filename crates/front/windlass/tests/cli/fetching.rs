@@ -307,6 +307,14 @@ fn an_old_output_that_an_upload_takes_along_is_no_result() {
 }
 
 #[test]
+fn an_uploaded_file_beside_an_old_output_makes_no_collection() {
+    let node = with_old_outputs();
+    write(&node, "work/out/.gitkeep", "");
+    let ran = sh(&node, "--upload work --get work/out", "printf new > work/out/log");
+    refused(ran, "not from `2`: `work/out/model`");
+}
+
+#[test]
 fn a_sweep_does_not_spread_an_old_output() {
     let node = with_old_outputs();
     done(sh(&node, "--array 1-2 --upload work --get work/out", "printf new > work/out/log"));
