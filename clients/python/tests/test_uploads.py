@@ -109,6 +109,13 @@ def test_what_is_left_out_is_said_once_and_as_by_the_command_line(client):
     assert "leaves out 5 files, 1.5 KiB: `raw`, `a.csv`, `b.csv` and 1 more" in of_executor
 
 
+def test_an_ignored_file_that_is_named_too_is_not_left_out(client):
+    make("git init -q lab; rules lab/.gitignore local.cfg; files lab/local.cfg")
+    with warnings.catch_warnings():
+        warnings.simplefilter("error", UserWarning)
+        client.submit(["true"], files=["lab", "lab/local.cfg"])
+
+
 def test_nothing_is_said_about_git_and_caches(client):
     make("git init -q; rules .gitignore __pycache__; files __pycache__/a.pyc")
     with warnings.catch_warnings(record=True) as shown:

@@ -26,8 +26,13 @@ def destination(given: StrPath) -> Path:
     return Path(path.resolve().name) if path.anchor or ".." in path.parts else path
 
 
-def gather(root: StrPath, to: Path, selector: Selector, warns: bool = True) -> dict[str, Path]:
-    """The file, or the files of the directory that are not excluded, by where they go."""
+def gather(
+    root: StrPath, to: Path, selector: Selector, warns: bool = True, named: Iterable[StrPath] = ()
+) -> dict[str, Path]:
+    """The file, or the files of the directory that are not excluded, by where they go.
+
+    What is `named` is uploaded too, so it does not count as left out.
+    """
     given = os.fspath(root)
     if not os.path.isdir(given):
         if not os.path.isfile(given):
@@ -41,6 +46,8 @@ def gather(root: StrPath, to: Path, selector: Selector, warns: bool = True) -> d
         entries = list(selector.files(top, is_named, left_out))
     except OSError as error:
         _unreadable(error)
+    sent_by_name = {os.fspath(path.parent.resolve() / path.name) for path in map(Path, named)}
+    left_out = [path for path in left_out if path not in sent_by_name]
     if warns and (what := summary(top, left_out)):
         notices.warn(f"the upload of `{given}` leaves out {what}; see `windlass help files`")
 
@@ -80,10 +87,12 @@ def uploaded(transport: Transport, paths: Iterable[Any]) -> list[Any]:
     if isinstance(paths, str | os.PathLike | Mapping):
         raise TypeError(f"`files` is a list of paths, such as [{paths!r}]")
     selector = Selector()
+    paths = list(paths)
+    named = [one for one in paths if isinstance(one, str | os.PathLike)]
     return [
         {
             "path": os.fspath(one).replace(os.sep, "/"),
-            **upload(transport, gather(one, destination(one), selector)),
+            **upload(transport, gather(one, destination(one), selector, named=named)),
         }
         if isinstance(one, str | os.PathLike)
         else one
