@@ -42,11 +42,21 @@ pub(crate) fn due(state: &mut State, context: &mut Context) {
                     end::remove_run_if_ended(state, context, run);
                 }
                 TaskTimer::Total => total(state, context, run, task),
-                TaskTimer::Absence => each_node::check_waits(state, context, run, task),
+                TaskTimer::Absence => absence(state, context, run, task),
                 TaskTimer::Run => run_limit(state, context, run),
                 TaskTimer::Begin => _ = context.unsettled.insert(run),
             },
         }
+    }
+}
+
+fn absence(state: &mut State, context: &mut Context, run: RunId, position: TaskPosition) {
+    let Some(of) = state.runs.get_if_decoded(run) else { return };
+    if of.spec.tasks[position as usize].each_node.is_some() {
+        each_node::check_waits(state, context, run, position);
+    } else {
+        pending_timeout::end_requeued(state, context, run, position);
+        end::remove_run_if_ended(state, context, run);
     }
 }
 

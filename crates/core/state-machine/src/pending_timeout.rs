@@ -1,21 +1,31 @@
-//! Ends elements that have waited too long for their first node.
+//! Ends elements that have waited too long for their first node, or for one of their nodes to return.
 //!
 //! Most tasks queue all their elements at once, and have one timer for them. With `needs: ["a[*]"]`,
 //! each element is queued when its own parent ends. Those that come later are listed with their
 //! times in [`TaskRun::queued_later`], and a second timer follows the oldest entry.
 //!
 //! A node that gives an element back because it cannot get the image has not taken it.
+//!
+//! An element that is queued again may wait for room without a limit, since it may have hours of work behind it.
+//! It ends only if no node that could run it has taken work for the whole timeout. One timer for each task looks
+//! for that, at [`TaskRun::absence_ms`]. Tasks on each node have their own wait for absent nodes.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use model::{Actor, Attempt, Cause, Element, RangeSet, RunId, TaskPosition, TaskState, level};
+use model::{
+    Actor, Attempt, Cause, Element, RangeSet, Resources, RunId, TaskPosition, TaskSpec, TaskState,
+    level,
+};
 
 use crate::context::Context;
 use crate::run::{QueuedLater, TaskRun};
 use crate::state::State;
 use crate::termination::{self, Termination};
 use crate::timers;
+
+/// The shortest time between two looks for absent nodes while one is present. Each look takes a commit.
+const LOOK_MS_MIN: u64 = 1_000;
 
 /// Starts the timeout of elements that have just been queued, unless that of their task starts now.
 pub(crate) fn note_queued(
@@ -58,6 +68,82 @@ pub(crate) fn note_end(
     if !is_listed && ready_ms.saturating_add(timeout_ms) <= context.now_ms {
         let ordinals = RangeSet::from_iter([ordinal]);
         change_list(state, id, position, |task| add(task, ready_ms, &ordinals));
+    }
+}
+
+/// Starts the timeout again for an element that may have its next attempt from `due_ms` on; 0 for at once.
+pub(crate) fn note_requeued(state: &mut State, context: &Context, element: Element, due_ms: u64) {
+    let Some(run) = state.runs.get_if_decoded(element.run) else { return };
+    let spec = &run.spec.tasks[element.task as usize];
+    if spec.pending_timeout_ms == 0
+        || spec.each_node.is_some()
+        || context.level < level::SAFE_DEFAULTS
+    {
+        return;
+    }
+    let ends_ms = due_ms.max(context.now_ms).saturating_add(spec.pending_timeout_ms);
+    let look_ms = ends_ms.max(run.tasks[element.task as usize].absence_ms);
+    move_look(state, element.run, element.task, look_ms);
+}
+
+/// Ends the elements that were queued again if their nodes have been absent for too long, or else looks again later.
+pub(crate) fn end_requeued(
+    state: &mut State,
+    context: &mut Context,
+    id: RunId,
+    position: TaskPosition,
+) {
+    let Some(run) = state.runs.get_if_decoded(id) else { return };
+    let spec = &run.spec.tasks[position as usize];
+    let task = &run.tasks[position as usize];
+    if task.retry_state.is_empty() {
+        return move_look(state, id, position, 0);
+    }
+
+    // A gang waits as a whole only when its last member has ended.
+    let is_stopping = spec.gang.is_some() && !task.live.is_empty();
+    let look_ms = match absent_since_ms(state, spec) {
+        Some(since_ms) if !is_stopping => since_ms.saturating_add(spec.pending_timeout_ms),
+        _ => context.now_ms.saturating_add(spec.pending_timeout_ms.max(LOOK_MS_MIN)),
+    };
+    if look_ms > context.now_ms {
+        return move_look(state, id, position, look_ms);
+    }
+
+    let requeued = RangeSet::from_iter(task.retry_state.keys().copied());
+    move_look(state, id, position, 0);
+    let why = "no node that could run it again was ready within its pending timeout";
+    end_as_dead(state, context, id, position, &requeued, why);
+}
+
+/// Since when no node takes work that is allowed and large enough for a task; `None` if one does, 0 if there is none.
+fn absent_since_ms(state: &State, spec: &TaskSpec) -> Option<u64> {
+    let requirements = spec.requirements().unwrap_or_default();
+    let mut since_ms = 0;
+    for node in state.nodes.values() {
+        let limit = spec.placement.limit(node.capacity);
+        if node.accepts(&requirements).is_err()
+            || !limit.has_room(Resources::default(), spec.resources)
+        {
+            continue;
+        }
+        if node.takes_work() || (node.is_only_drained() && node.drain_spares(spec)) {
+            return None;
+        }
+        since_ms = node.unavailable_since_ms.max(since_ms);
+    }
+    Some(since_ms)
+}
+
+/// Moves the next look for the absent nodes of a task; 0 for none.
+fn move_look(state: &mut State, id: RunId, position: TaskPosition, at_ms: u64) {
+    let Some(run) = state.runs.get_mut(id) else { return };
+    if let Some(timer) = timers::absence(id, position, run) {
+        state.timers.clear(&timer);
+    }
+    run.tasks[position as usize].absence_ms = at_ms;
+    if let Some(timer) = timers::absence(id, position, run) {
+        state.timers.set(timer);
     }
 }
 
@@ -186,7 +272,17 @@ fn end_elements(
     } else {
         "no node took it within its pending timeout"
     };
+    end_as_dead(state, context, id, position, wanted, why);
+}
 
+fn end_as_dead(
+    state: &mut State,
+    context: &mut Context,
+    id: RunId,
+    position: TaskPosition,
+    wanted: &RangeSet,
+    why: &'static str,
+) {
     let termination = Termination {
         run: id,
         task: position,

@@ -80,7 +80,7 @@ pub enum TaskTimer {
     Run,
     /// The time before which the run does not begin.
     Begin,
-    /// The wait for nodes that are absent, of a task that runs on each.
+    /// The wait for nodes that are absent, of a task that runs on each or of elements that were queued again.
     Absence,
     /// The pending timeout of elements that were queued later than the first of their task.
     QueuedLater,
@@ -248,10 +248,9 @@ pub(crate) fn approvals(level: u32, id: RunId, run: &Run) -> impl Iterator<Item 
 
 /// The next check for nodes that are absent, once the task has begun to wait.
 pub(crate) fn absence(id: RunId, task: TaskPosition, run: &Run) -> Option<Timer> {
-    let wait_ms = run.spec.tasks[task as usize].each_node.as_ref()?.wait_ms;
     let ready_ms = run.ready_ms(task)?;
     let at_ms = match run.tasks[task as usize].absence_ms {
-        0 => ready_ms.saturating_add(wait_ms),
+        0 => ready_ms.saturating_add(run.spec.tasks[task as usize].each_node.as_ref()?.wait_ms),
         at_ms => at_ms,
     };
     Some(Timer::Task { at_ms, run: id, task, purpose: TaskTimer::Absence })

@@ -120,7 +120,8 @@ pub struct Task {
     pub nodes: Option<NodeSelection>,
     /// How a node is chosen for each element, and what happens if none has enough free resources.
     pub placement: Placement,
-    /// How long an element may wait for its first node, in milliseconds; `null` for no limit.
+    /// How long an element may wait for its first node, or later for absent nodes, in milliseconds;
+    /// `null` for no limit.
     pub pending_timeout_ms: Option<u64>,
     /// How long an attempt may take from getting its resources on the node to the start
     /// of its program, in milliseconds; `null` for no limit.

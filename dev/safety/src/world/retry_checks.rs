@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use model::{Actor, Attempt, Element, RunId, TaskSpec, TaskState, WhenFull};
+use model::{Actor, Attempt, Element, Resources, RunId, TaskSpec, TaskState, WhenFull};
 use state_machine::AttemptEnded;
 
 use super::clock::Moment;
@@ -194,7 +194,8 @@ impl Oracle {
                             && !now.is_early(submitted, spec.pending_timeout_ms)
                     }
                 };
-                asked_for && elements.iter().all(fresh)
+                let is_stranded = *actor == Actor::Timeout && self.has_lacked_nodes(spec, now);
+                asked_for && (elements.iter().all(fresh) || is_stranded)
             }
             TaskState::TimedOut => {
                 spec.total_timeout_ms > 0 && !now.is_early(submitted, spec.total_timeout_ms)
@@ -235,6 +236,20 @@ impl Oracle {
             return None;
         }
         Some(self.unavailable.get(name).copied().unwrap_or(submitted))
+    }
+
+    /// Whether each node that could run a task has been unavailable for its whole pending timeout.
+    fn has_lacked_nodes(&self, spec: &TaskSpec, now: Moment) -> bool {
+        let requirements = spec.requirements().unwrap_or_default();
+        let mut suitable = self.before.nodes().values().filter(|node| {
+            let limit = spec.placement.limit(node.capacity);
+            node.accepts(&requirements).is_ok()
+                && limit.has_room(Resources::default(), spec.resources)
+        });
+        let is_long_ago = |since: &Moment| !now.is_early(*since, spec.pending_timeout_ms);
+        suitable.all(|node| {
+            !node.takes_work() && self.unavailable.get(&node.name).is_none_or(is_long_ago)
+        })
     }
 
     /// Whether running attempts are stopped before their deadline.

@@ -174,7 +174,7 @@ pub struct TaskSpec {
     pub nodes: Rare<NodeSelection>,
     /// How a node is chosen, and what happens if none has room.
     pub placement: Placement,
-    /// How long an element may wait for its first node, in milliseconds; 0 means for ever.
+    /// How long an element may wait for its first node, or later for absent nodes, in milliseconds; 0 means for ever.
     pub pending_timeout_ms: u64,
     /// How long an attempt may take from the allocation of its resources to the start of its
     /// program, in milliseconds; 0 means for ever.

@@ -241,7 +241,11 @@ fn follow_up(
     limits_parallel: bool,
 ) {
     match verdict {
-        Verdict::Retry { .. } => state.waiting += 1,
+        Verdict::Retry { delay_ms, .. } => {
+            state.waiting += 1;
+            let due_ms = due_ms(context.now_ms, delay_ms);
+            pending_timeout::note_requeued(state, context, element, due_ms);
+        }
         // A success changes the queue only if a parallel limit was holding other elements back.
         Verdict::Final(TaskState::Succeeded) if !limits_parallel => return,
         Verdict::Final(TaskState::Succeeded | TaskState::Canceled) => {}

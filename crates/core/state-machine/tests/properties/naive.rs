@@ -91,7 +91,18 @@ pub(crate) fn timers(state: &State) -> Timers {
                 }
             }
 
-            // After its first wait, a task on each node goes on looking for absent nodes.
+            let is_limited = spec.pending_timeout_ms > 0 && spec.each_node.is_none();
+            if is_limited
+                && !task.retry_state.is_empty()
+                && state.level() >= model::level::SAFE_DEFAULTS
+            {
+                assert!(
+                    task.absence_ms > state.time_ms(),
+                    "run {id} may wait for ever for its nodes"
+                );
+            }
+
+            // Looks for absent nodes follow the first wait of a task on each node, and an element that is queued again.
             if ready_ms + absent_wait_ms <= state.time_ms() && task.absence_ms > state.time_ms() {
                 timers.entry(timer(task.absence_ms, TaskTimer::Absence)).or_default();
             }

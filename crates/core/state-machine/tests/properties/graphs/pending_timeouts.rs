@@ -4,7 +4,7 @@ use model::{ArraySpec, Ending, JobSpec, NotStarted, Outcome, RunId, TaskSpec, le
 use proto::record::{self, Batch, Command, Header, command::Kind};
 use state_machine::{Answer, State};
 
-use crate::steps::{node_id, register};
+use crate::steps::{node_id, register, remove};
 use crate::world::{rendered, restored};
 
 const TIMEOUT_MS: u64 = 2_000;
@@ -131,6 +131,36 @@ fn elements_that_have_had_a_node_are_left_alone_and_forgotten() {
     cluster.apply(1_500, register(0, 1, 8));
     assert_eq!(cluster.queued_at(3_001), [0, 1, 2]);
     assert_eq!(cluster.queued_at(60_000), [0, 1, 2]);
+}
+
+/// The first element of `b` has lost its attempt at 1,500, and waits again.
+fn requeued(level: u32) -> Cluster {
+    let mut cluster = Cluster::new(level);
+    cluster.queue(1_000, 0);
+    cluster.place(1_000, 0);
+    cluster.end(1_500, 0, Ending::Gone);
+    cluster
+}
+
+#[test]
+fn an_element_that_waits_again_ends_when_its_nodes_have_been_absent_for_the_timeout() {
+    for drained_ms in [1_500, 3_000, 60_000] {
+        let mut cluster = requeued(level::HIGHEST);
+        let drain = record::DrainNode { node_id: node_id(0).to_bytes(), ..Default::default() };
+        cluster.apply(drained_ms, Kind::DrainNode(drain));
+        assert_eq!(cluster.queued_at(drained_ms + TIMEOUT_MS - 1), [0]);
+        assert_eq!(cluster.queued_at(drained_ms + TIMEOUT_MS), NONE);
+    }
+}
+
+#[test]
+fn an_element_whose_node_is_removed_ends_only_from_level_14_on() {
+    for (level, queued) in [(level::SAFE_DEFAULTS - 1, vec![0]), (level::HIGHEST, vec![])] {
+        let mut cluster = requeued(level);
+        cluster.apply(1_500, remove(&cluster.state, 0, true, false));
+        assert_eq!(cluster.queued_at(3_499), [0]);
+        assert_eq!(cluster.queued_at(3_500), queued);
+    }
 }
 
 #[test]

@@ -21,7 +21,7 @@ pub(super) struct PolicyArgs {
     #[arg(long, value_name = "WHO", value_parser = crate::commands::signal::target, requires = "warn")]
     #[arg(hide_short_help = true)]
     warn_to: Option<model::SignalTarget>,
-    /// Limit the time that an element may wait for its first node
+    /// Limit the time that an element may wait for its first node, or later for absent nodes
     #[arg(long, value_name = "TIME", value_parser = text::parse_duration_ms)]
     #[arg(allow_negative_numbers = true, hide_short_help = true)]
     pending_timeout: Option<u64>,
