@@ -4,7 +4,9 @@ use history::History;
 use model::{JobDefinition, Refused};
 use proto::record::{self, PassedTick, PostponedTick};
 use query::View;
-use query::ticks::{Restated, passed_ticks, postponed_ticks, restated_ticks};
+use query::ticks::{
+    Restated, check_returning_waits, passed_ticks, postponed_ticks, restated_ticks,
+};
 use timetable::Zones;
 
 /// The moves of all jobs of a request.
@@ -26,6 +28,7 @@ impl Moves {
         let zones = &mut Zones::default();
         let mut moves = Moves::default();
         for definition in definitions {
+            check_returning_waits(view, history, definition)?;
             let restated = restated_ticks(view, history, definition, now_ms, zones)?;
             // New results have settled today too.
             let is_kept = |name: &str| restated.iter().all(|one| one.message.schedule != name);

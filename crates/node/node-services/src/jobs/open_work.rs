@@ -1,7 +1,7 @@
 //! Keeps `apply` from dropping a job or a schedule with open work.
 //!
-//! A file is easily deleted and brought back, but only the ledger outlasts a removal: a stale day would return as
-//! succeeded, and a tick that waited would never run. `job rm` names its job, so it is never refused here.
+//! A file is easily deleted and brought back, but only the ledger outlasts a removal: a stale day would be out of
+//! sight, and a tick that waited would never run. `job rm` names its job, so it is never refused here.
 //! A pause is no open work: it is how a job is retired, and gives up what waits.
 
 use model::{Hinted, JobDefinition, JobId, Refused, TickResult, instant};

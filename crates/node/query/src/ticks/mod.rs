@@ -12,6 +12,7 @@ mod obstructions;
 mod past;
 mod repeats;
 mod restate;
+mod returns;
 mod waits;
 
 use std::collections::BTreeMap;
@@ -34,6 +35,7 @@ pub use moved::{passed_ticks, postponed_ticks};
 pub(crate) use obstructions::{Obstruction, Obstructions};
 pub use repeats::{check_rerun, is_built_on, is_for_another_day, stale_origin};
 pub use restate::{Restated, restated_ticks};
+pub use returns::check_returning_waits;
 pub(crate) use waits::{AWAITED_MAX, WAITS_MAX};
 pub use waits::{Awaited, Wait, waits};
 

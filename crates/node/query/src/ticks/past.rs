@@ -29,6 +29,17 @@ pub(super) struct Past {
     cut_off_ms: u64,
 }
 
+/// The latest run of each tick.
+pub(super) type LastRuns = BTreeMap<u64, LastRun>;
+
+pub(super) struct LastRun {
+    pub(super) run: RunId,
+    /// It is a rerun or that of a backfill, so other ticks may have run before it.
+    pub(super) is_repeat: bool,
+    /// When the tick got its latest entry in the ledger, Unix milliseconds.
+    pub(super) decided_ms: u64,
+}
+
 /// The names that a schedule has had, latest first.
 struct Names(Vec<Name>);
 
@@ -46,6 +57,11 @@ impl Ticks<'_> {
             self.past(&(0..=until_ms), RECALLED_MAX, &|_, _| true);
         if cut_off_ms > 1 {
             results.replace(TickSpan::range(1, cut_off_ms - 1, TickResult::Forgotten));
+        }
+        for at_ms in self.stale_on_return() {
+            if results.result(at_ms) == Some(TickResult::Succeeded) {
+                results.set(at_ms, TickResult::Stale);
+            }
         }
 
         // The ticks that may get a result before the command is applied need their own places.
@@ -143,6 +159,34 @@ impl Ticks<'_> {
             }
         }
         past
+    }
+
+    /// The latest run of each tick of its present periods, except those of `schedule run`.
+    pub(super) fn last_runs(&self) -> LastRuns {
+        let names = self.names();
+        let mut runs = LastRuns::new();
+        for entry in self.ledger().take(RECALLED_MAX).filter(|entry| names.has_entry(entry)) {
+            if let Some(run) = entry.run
+                && entry.outcome.result().is_none()
+                && entry.trigger != Trigger::Manual
+                && run.0 > self.states.restated_after_run
+            {
+                let is_repeat = entry.trigger == Trigger::Backfill;
+                let last = LastRun { run, is_repeat, decided_ms: entry.decided_ms };
+                runs.entry(entry.tick.at_ms).or_insert(last);
+            }
+        }
+
+        let Some(first_ms) = runs.keys().next().copied() else { return runs };
+        for (at_ms, (rerun, _)) in self.reruns(&names, first_ms) {
+            if let Some(last) = runs.get_mut(&at_ms)
+                && rerun > last.run
+            {
+                last.run = rerun;
+                last.is_repeat = true;
+            }
+        }
+        runs
     }
 
     /// Gives the result of a span to those ticks in a part of it that have none yet.

@@ -145,6 +145,42 @@ fn a_schedule_with_a_stale_day_or_a_backfill_is_not_dropped() {
 }
 
 #[test]
+fn stale_days_are_stale_again_when_their_jobs_return() {
+    let node = periods::loaded();
+    let report = periods::job("report", "0 2 * * *", "wait_for: [load]", "yesterday", "true");
+    let sent = periods::job("sent", "0 3 * * *", "wait_for: [report]", "yesterday", "true");
+    apply(&node, &sent);
+    done(line(&node, "schedule backfill sent --period 2026-03-02..2026-03-03"));
+    until_states(&node, "sent", "succeeded succeeded");
+    done(line(&node, "schedule backfill load --period 2026-03-02"));
+    until_states(&node, "sent", "stale succeeded");
+
+    done(line(&node, "job rm sent"));
+    done(line(&node, "job rm report"));
+    write(&node, "report.yaml", &report);
+    write(&node, "sent.yaml", &sent);
+    done(line(&node, "apply sent.yaml report.yaml"));
+    until_states(&node, "report", "stale succeeded");
+    until_states(&node, "sent", "stale succeeded");
+}
+
+#[test]
+fn a_wait_returns_only_after_the_days_that_were_loaded_again_without_it() {
+    let node = periods::loaded();
+    let report = |more: &str| periods::job("report", "0 2 * * *", more, "yesterday", "true");
+    apply(&node, &report(""));
+    done(line(&node, "schedule backfill load --period 2026-03-02"));
+    until_states(&node, "load", "succeeded succeeded");
+
+    write(&node, "report.yaml", &report("wait_for: [load]"));
+    let repair = "schedule backfill report --from 2026-03-03T02:00:00Z --to 2026-03-03T02:00:00Z --downstream";
+    refused(line(&node, "apply report.yaml"), repair);
+    done(line(&node, repair));
+    until_states(&node, "report", "succeeded succeeded");
+    done(line(&node, "apply report.yaml"));
+}
+
+#[test]
 fn a_schedule_with_a_waiting_tick_is_dropped_only_after_a_pause() {
     let node = Home::new().up();
     apply(&node, "name: load\nschedule: {every: 1s}\ntasks: [{script: 'false'}]");
