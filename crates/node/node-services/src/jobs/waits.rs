@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use model::job::Fault;
 use model::job::limits::FAULTS_MAX;
-use model::{JobDefinition, JobId, Refused};
+use model::{JobDefinition, JobId, Refused, instant};
 use query::View;
 use timetable::{Link, Periods, Timetable, Zones};
 
@@ -26,6 +26,8 @@ struct Schedule {
     /// Its id as users write it.
     label: String,
     periods: Periods,
+    /// Its `until`, Unix milliseconds.
+    until_ms: Option<u64>,
 }
 
 /// A schedule at a position of its job, and one that it waits for.
@@ -36,18 +38,37 @@ struct Pair {
     upstream: Schedule,
 }
 
+impl Pair {
+    /// Up to when the waiting ticks have awaited ones of their own; `None` if the awaited schedule has no `until`.
+    fn covered_until_ms(&self) -> Option<u64> {
+        let until_ms = self.upstream.until_ms?;
+        let last_ms = self.upstream.periods.timetable().previous_ms(until_ms.saturating_add(1));
+        let Some(last_ms) = last_ms else { return Some(until_ms) };
+
+        let link = Link::new(&self.waiter.periods, &self.upstream.periods);
+        let last_waiting_ms = if link.is_by_period() {
+            *link.dependents(last_ms..=last_ms).end()
+        } else {
+            self.waiter.periods.timetable().next_ms(last_ms.saturating_sub(1)).unwrap_or(0)
+        };
+        Some(last_waiting_ms.max(until_ms))
+    }
+}
+
 impl<'a> Pipeline<'a> {
     pub(super) fn new(view: &'a View, request: &'a [JobToApply], now_ms: u64) -> Pipeline<'a> {
         Pipeline { view, request, now_ms, zones: Zones::default(), schedules: BTreeMap::new() }
     }
 
-    /// Refuses a wait with two readings, also that of another job of the same owner for a job of the request.
+    /// Refuses a wait with two readings or for a job that ends first, also that of another job of the same owner for
+    /// a job of the request.
     pub(super) fn check(&mut self) -> Result<(), Refused> {
         let mut faults = Vec::new();
         for (at, JobToApply { definition, .. }) in self.request.iter().enumerate() {
-            for pair in self.pairs(definition) {
+            let pairs = self.pairs(definition);
+            for pair in &pairs {
                 let field = format!("jobs[{at}].schedule[{}].wait_for", pair.position);
-                faults.extend(self.doubt(&pair).map(|problem| Fault { field, problem }));
+                faults.extend(self.problem(pair, &pairs).map(|problem| Fault { field, problem }));
             }
 
             let id = definition.id();
@@ -61,14 +82,11 @@ impl<'a> Pipeline<'a> {
                 else {
                     continue;
                 };
-                for pair in self
-                    .pairs(&job.current().definition())
-                    .iter()
-                    .filter(|pair| pair.upstream_job == id)
-                {
+                let pairs = self.pairs(&job.current().definition());
+                for pair in pairs.iter().filter(|pair| pair.upstream_job == id) {
                     let problem = self
-                        .doubt(pair)
-                        .map(|doubt| format!("`{waiter}` waits for it, and {doubt}"));
+                        .problem(pair, &pairs)
+                        .map(|problem| format!("`{waiter}` waits for it, and {problem}"));
                     let field = format!("jobs[{at}].schedule");
                     faults.extend(problem.map(|problem| Fault { field, problem }));
                 }
@@ -90,6 +108,31 @@ impl<'a> Pipeline<'a> {
             })
         };
         pairs.iter().filter_map(example).collect()
+    }
+
+    /// What is wrong with one of `all` the pairs of a job.
+    fn problem(&self, pair: &Pair, all: &[Pair]) -> Option<String> {
+        self.doubt(pair).or_else(|| self.early_end(pair, all))
+    }
+
+    /// Says so if the awaited schedule is the last of its job to end, and ticks of the waiting one are still to
+    /// come after that. They would wait for nothing, and succeed on old data.
+    fn early_end(&self, pair: &Pair, all: &[Pair]) -> Option<String> {
+        let covered_ms = pair.covered_until_ms()?;
+        let is_sibling = |other: &&Pair| {
+            other.position == pair.position && other.upstream_job == pair.upstream_job
+        };
+        let lasts_longer = |other: &Pair| other.covered_until_ms().is_none_or(|ms| ms > covered_ms);
+        if all.iter().filter(is_sibling).any(lasts_longer) {
+            return None;
+        }
+
+        let tick_ms = pair.waiter.periods.timetable().next_ms(covered_ms.max(self.now_ms))?;
+        let tick = instant::rfc3339_seconds(tick_ms);
+        let (waiter, upstream) = (&pair.waiter.label, &pair.upstream.label);
+        Some(format!(
+            "`{upstream}` ends before `{waiter}`, whose ticks from {tick} on would run without new data: give `{waiter}` an `until` before that, or extend the `until` of `{upstream}`; if its data is no longer needed, remove it from `wait_for`"
+        ))
     }
 
     fn doubt(&self, Pair { waiter, upstream, .. }: &Pair) -> Option<String> {
@@ -156,7 +199,12 @@ impl<'a> Pipeline<'a> {
                 _ => format!("{id}:{}", spec.name),
             };
             let periods = Periods::new(definition, spec, timetable);
-            schedules.push(Schedule { name: spec.name.clone(), label, periods });
+            schedules.push(Schedule {
+                name: spec.name.clone(),
+                label,
+                periods,
+                until_ms: spec.until_ms,
+            });
         }
         schedules
     }

@@ -175,6 +175,27 @@ pub(super) fn states(node: &Node, job: &str) -> String {
     Vec::from_iter(ticks.map(|tick| tick["state"].as_str().unwrap())).join(" ")
 }
 
+#[test]
+fn a_schedule_does_not_outlast_the_job_that_it_waits_for() {
+    let node = Home::new().up();
+    let attempt = |name: &str, schedules: &str| {
+        let job = format!("name: {name}\nschedule: [{schedules}]\ntasks: [{{script: 'true'}}]");
+        write(&node, "job.yaml", &job);
+        line(&node, "apply job.yaml")
+    };
+    let load = |until: &str| format!("{{cron: '0 23 * * *', from: 2098-01-01, until: {until}}}");
+    let report =
+        |more: &str| format!("{{cron: '0 2 * * *', from: 2098-01-02, wait_for: [load], {more}}}");
+    done(attempt("load", &load("2098-01-31")));
+    refused(attempt("report", &report("")), "whose ticks from 2098-02-02T02:00:00Z on");
+    done(attempt("report", &report("until: 2098-02-01")));
+    refused(attempt("load", &load("2098-01-30")), "`load` ends before `report`");
+
+    // Another schedule takes over.
+    done(attempt("load", &(load("2098-01-30") + ", {cron: '0 22 * * *', from: 2098-01-31}")));
+    done(attempt("report", &report("")));
+}
+
 /// `daily` as in [`backfilled`], and `report`, whose second and third day wait for it.
 pub(crate) fn with_waiting_report() -> Node {
     let node = backfilled();
