@@ -2,12 +2,12 @@
 //!
 //! A file is easily deleted and brought back, but only the ledger outlasts a removal: a stale day would be out of
 //! sight, and a tick that waited would never run. `job rm` names its job, so it is never refused here.
-//! A pause is no open work: it is how a job is retired, and gives up what waits.
+//! A job that a person has paused would return active, so it keeps at least one schedule too.
 
 use model::{Hinted, JobDefinition, JobId, Refused, TickResult, instant};
 use query::View;
 use query::jobs::FoundJob;
-use state_machine::Succession;
+use state_machine::{Schedule, Succession};
 
 /// Something that a removal would forget.
 struct OpenWork {
@@ -25,7 +25,9 @@ pub(super) fn check_prune(
 ) -> Result<(), Refused> {
     let open = waiter
         .and_then(|waiter| awaited_failure(found, waiter))
-        .or_else(|| (0..found.job.schedules.len()).find_map(|at| open_ticks(found, at)))
+        .or_else(|| paused_schedule(found))
+        .or_else(|| paused_triggers(view, found))
+        .or_else(|| (0..found.job.schedules.len()).find_map(|at| open_ticks(found, at, false)))
         .or_else(|| watched_keys(view, found));
     let Some(open) = open else { return Ok(()) };
 
@@ -42,7 +44,10 @@ pub(super) fn check_edit(view: &View, definition: &JobDefinition) -> Result<(), 
     let earlier = &found.definition.schedules;
     let succession = Succession::new(earlier, &definition.schedules, view.state.level());
     let mut dropped = (0..earlier.len()).filter(|at| succession.successor(*at).is_none());
-    let Some(open) = dropped.find_map(|at| open_ticks(&found, at)) else { return Ok(()) };
+    let has_others = !definition.schedules.is_empty();
+    let pause = if has_others { None } else { paused_schedule(&found) };
+    let open = pause.or_else(|| dropped.find_map(|at| open_ticks(&found, at, has_others)));
+    let Some(open) = open else { return Ok(()) };
 
     Err(open.refusal(&format!("remove the whole job first, with `windlass job rm {}`", found.id)))
 }
@@ -57,8 +62,36 @@ impl OpenWork {
     }
 }
 
+fn is_paused_by_person(schedule: &Schedule) -> bool {
+    schedule.paused.as_ref().is_some_and(|pause| !pause.is_automatic())
+}
+
+fn paused_schedule(found: &FoundJob) -> Option<OpenWork> {
+    let position = found.job.schedules.iter().position(|one| is_paused_by_person(one))?;
+    let label = found.label(position);
+    Some(OpenWork {
+        what: "it is paused, and would be active if it came back".to_owned(),
+        how_to_settle: format!("keep it, or end the pause with `windlass schedule resume {label}`"),
+        label,
+    })
+}
+
+fn paused_triggers(view: &View, found: &FoundJob) -> Option<OpenWork> {
+    let id = &found.id;
+    let has_triggers = found.definition.watch.is_some() || found.definition.webhook.is_some();
+    if !has_triggers || view.state.triggers().get(id)?.paused.is_none() {
+        return None;
+    }
+    Some(OpenWork {
+        label: id.to_string(),
+        what: "its triggers are paused, and would be active if it came back".to_owned(),
+        how_to_settle: format!("keep it, or end the pause with `windlass trigger resume {id}`"),
+    })
+}
+
 /// A tick of a schedule that has yet to run, or to run again.
-fn open_ticks(found: &FoundJob, position: usize) -> Option<OpenWork> {
+/// If the job `has_others`, a pause gives up those that wait.
+fn open_ticks(found: &FoundJob, position: usize, has_others: bool) -> Option<OpenWork> {
     let schedule = &found.job.schedules[position];
     let label = found.label(position);
     let open = |at_ms: u64, state: &str, how_to_settle: String| OpenWork {
@@ -73,11 +106,16 @@ fn open_ticks(found: &FoundJob, position: usize) -> Option<OpenWork> {
         return Some(open(pending.tick.at_ms, "is queued in a backfill", how));
     }
 
-    let is_given_up = schedule.paused.as_ref().is_some_and(|pause| !pause.is_automatic());
-    if !is_given_up && let Some(pending) = schedule.queued().next() {
-        let how = format!(
-            "let the waiting ticks run, or give them up with `windlass schedule pause {label}`"
-        );
+    if !is_paused_by_person(schedule)
+        && let Some(pending) = schedule.queued().next()
+    {
+        let how = if has_others {
+            format!(
+                "let the waiting ticks run, or give them up with `windlass schedule pause {label}`"
+            )
+        } else {
+            "let the waiting ticks run".to_owned()
+        };
         return Some(open(pending.tick.at_ms, "is waiting", how));
     }
 
@@ -117,12 +155,12 @@ fn watched_keys(view: &View, found: &FoundJob) -> Option<OpenWork> {
     let watch = found.definition.watch.as_ref()?;
     let triggers = view.state.triggers().get(id)?;
     let has_skipped = watch.skip_existing && triggers.watch.has_succeeded;
-    if triggers.paused.is_some() || (triggers.keys.is_empty() && !has_skipped) {
+    if triggers.keys.is_empty() && !has_skipped {
         return None;
     }
     Some(OpenWork {
         label: id.to_string(),
         what: "its watch is active, and would forget which keys have had their run".to_owned(),
-        how_to_settle: format!("to retire it, use `windlass trigger pause {id}` first"),
+        how_to_settle: "bring the file back".to_owned(),
     })
 }

@@ -181,7 +181,7 @@ fn a_wait_returns_only_after_the_days_that_were_loaded_again_without_it() {
 }
 
 #[test]
-fn a_schedule_with_a_waiting_tick_is_dropped_only_after_a_pause() {
+fn a_schedule_with_a_waiting_tick_or_a_pause_is_not_dropped() {
     let node = Home::new().up();
     apply(&node, "name: load\nschedule: {every: 1s}\ntasks: [{script: 'false'}]");
     apply_from_git(&node, &(job("report") + "\nschedule: {every: 1s, wait_for: [load]}"));
@@ -189,12 +189,14 @@ fn a_schedule_with_a_waiting_tick_is_dropped_only_after_a_pause() {
     assert_report_stays(&node, "is waiting");
 
     done(line(&node, "schedule pause report"));
+    assert_report_stays(&node, "it is paused, and would be active if it came back");
+    done(line(&node, "job rm report"));
     done(line(&node, "apply jobs --source git --prune"));
     assert_eq!(names(&node), "load other");
 }
 
 #[test]
-fn a_watch_that_knows_keys_is_pruned_only_after_a_pause() {
+fn a_watch_that_knows_keys_or_is_paused_is_not_pruned() {
     let node = Home::new().up();
     let load = "name: load
 params: {file: {}}
@@ -202,9 +204,11 @@ watch: {task: list, param: file, every: 1s}
 tasks: [{name: list, script: 'echo first-key'}, {name: work, script: 'true'}]";
     apply_from_git(&node, load);
     until(|| done(line(&node, "trigger history load")).contains("first-key").then_some(()));
-    refused(line(&node, "apply jobs --source git --prune"), "windlass trigger pause load");
+    refused(line(&node, "apply jobs --source git --prune"), "would forget which keys");
 
     done(line(&node, "trigger pause load"));
+    refused(line(&node, "apply jobs --source git --prune"), "its triggers are paused");
+    done(line(&node, "job rm load"));
     done(line(&node, "apply jobs --source git --prune"));
     assert_eq!(names(&node), "other");
 }
