@@ -36,7 +36,11 @@ impl Turns {
 
     /// The run whose turn it is in the job of `spec`; `None` if `spec` is not in order.
     pub(crate) fn current(&self, spec: &JobSpec) -> Option<RunId> {
-        let job = ordered_job(spec)?;
+        self.current_of(ordered_job(spec)?)
+    }
+
+    /// The oldest unfinished run that a trigger of this job has started in order.
+    pub(crate) fn current_of(&self, job: JobId) -> Option<RunId> {
         let mut of_job = self.in_order.range((job.clone(), RunId(0))..=(job, RunId::MAX));
         of_job.next().map(|(_, run)| *run)
     }

@@ -176,7 +176,7 @@ fn check(state: &State, apply: &ApplyJobs) -> Result<Vec<JobDefinition>, Refusal
         return Err(Refusal::Full { what: "registered jobs" });
     }
     state.jobs.check_waits(&definitions).map_err(Refusal::NotNow)?;
-    state.jobs.check_renames(&Vec::from_iter(&definitions)).map_err(Refusal::NotNow)?;
+    state.check_renames(&Vec::from_iter(&definitions)).map_err(Refusal::NotNow)?;
     Ok(definitions)
 }
 

@@ -49,7 +49,7 @@ impl Jobs {
     }
 
     /// Says why these jobs cannot be applied together, if a rename would lose a run or leave a name dangling.
-    pub fn check_renames(&self, definitions: &[&JobDefinition]) -> Result<(), String> {
+    pub(crate) fn check_renames(&self, definitions: &[&JobDefinition]) -> Result<(), String> {
         let ids = BTreeSet::from_iter(definitions.iter().map(|definition| definition.id()));
         let mut renamed = BTreeSet::new();
         for definition in definitions {

@@ -37,6 +37,22 @@ impl State {
         Arc::make_mut(self.triggers.entry(id.clone()).or_default())
     }
 
+    /// Says why these jobs cannot be applied together, if a rename would lose a run or its turn, or leave a name
+    /// dangling. Runs take turns by their names, so those of the new name would overtake the others.
+    pub fn check_renames(&self, definitions: &[&JobDefinition]) -> Result<(), String> {
+        self.jobs.check_renames(definitions)?;
+        for definition in definitions {
+            let Some(id) = self.jobs.renamed_by(definition) else { continue };
+            if let Some(run) = self.graphs.turns.current_of(id.clone()) {
+                return Err(format!(
+                    "`{id}` cannot become `{}`: run {run} has not ended, and later runs would overtake it in spite of `in_order`; wait for it, or cancel it",
+                    definition.id()
+                ));
+            }
+        }
+        Ok(())
+    }
+
     /// Follows a new version of a job.
     pub(crate) fn define_triggers(&mut self, definition: &JobDefinition) {
         if definition.has_triggers() || self.triggers.contains_key(&definition.id()) {

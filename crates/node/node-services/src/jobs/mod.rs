@@ -76,7 +76,7 @@ impl Jobs<'_> {
         self.check(&view, &jobs, &mut zones).await?;
         check_waits(&view, &jobs)?;
         let definitions = Vec::from_iter(jobs.iter().map(|job| &job.definition));
-        in_place(|| view.state.jobs().check_renames(&definitions)).map_err(Refused::invalid)?;
+        in_place(|| view.state.check_renames(&definitions)).map_err(Refused::invalid)?;
         in_place(|| definitions.iter().try_for_each(|one| open_work::check_edit(&view, one)))?;
         let waits = in_place(|| {
             let mut pipeline = waits::Pipeline::new(&view, &jobs, now_ms());

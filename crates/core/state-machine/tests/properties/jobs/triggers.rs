@@ -71,6 +71,24 @@ fn any_end_passes_the_turn_on_within_the_job() {
     assert_eq!(released(&world), [3, 4]);
 }
 
+fn renamed(name: &str, former: &str) -> JobDefinition {
+    JobDefinition { renamed_from: former.into(), ..with_webhook(name, true) }
+}
+
+#[test]
+fn a_rename_waits_for_the_runs_that_take_turns() {
+    let rename = || apply(&renamed("ship", "deploy"));
+    let mut world = after_three_deliveries(&with_webhook("deploy", true));
+    for run in 1..=3 {
+        let refusal = format!("{:?}", world.refuse(rename()));
+        assert!(refusal.contains(&format!("run {run} has not ended")), "{refusal}");
+        world.end(run, SUCCESS);
+    }
+    world.accept(rename());
+
+    after_three_deliveries(&with_webhook("deploy", false)).accept(rename());
+}
+
 #[test]
 fn canceling_a_waiting_run_releases_no_later_one() {
     let mut world = after_three_deliveries(&with_webhook("deploy", true));
