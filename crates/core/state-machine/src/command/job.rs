@@ -281,9 +281,7 @@ fn finish_rename(
         }
     }
     state.jobs.remove(former);
-    if let Some(triggers) = state.triggers.remove(former) {
-        state.triggers.insert(id.clone(), triggers);
-    }
+    state.rename_triggers(former, id);
     context.events.push(Event::job(former, JobChange::Removed, because));
 }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet, Vector};
-use model::{Cause, RunId};
+use model::{Cause, JobId, RunId};
 use proto::job::TriggerEvent;
 use proto::record::{FailedKey, WatchState};
 use sha2::{Digest, Sha256};
@@ -34,6 +34,8 @@ pub struct Triggers {
     pub(crate) by_age: Vector<(u64, Hash)>,
     /// The latest keys whose runs have failed, and for which none has succeeded since, oldest first.
     pub failed_keys: Vec<FailedKey>,
+    /// The job that had them before a rename. `renamed_from` alone does not tell, since a copy of the file has it too.
+    pub former_job: Option<JobId>,
 }
 
 impl Triggers {

@@ -53,6 +53,35 @@ impl State {
         Ok(())
     }
 
+    /// The job that gets the deliveries for this name. Senders keep their URL, so while no job has the name,
+    /// that is the one that was renamed from it and still says so.
+    pub fn job_of_webhook(&self, named: &JobId) -> JobId {
+        if self.jobs.get(named).is_some() {
+            return named.clone();
+        }
+        let says_so = |id: &JobId| {
+            let former = self.jobs.get(id).and_then(|job| job.current().definition().former_id());
+            former.as_ref() == Some(named)
+        };
+        self.heir_of_triggers(named).filter(says_so).unwrap_or_else(|| named.clone())
+    }
+
+    fn heir_of_triggers(&self, former: &JobId) -> Option<JobId> {
+        let heir = self.triggers.iter().find(|(_, of)| of.former_job.as_ref() == Some(former));
+        heir.map(|(id, _)| id.clone())
+    }
+
+    /// Follows a rename. If the former name has been given up before, the later job inherits it.
+    pub(crate) fn rename_triggers(&mut self, former: &JobId, id: &JobId) {
+        if let Some(earlier) = self.heir_of_triggers(former) {
+            self.triggers_mut(&earlier).former_job = None;
+        }
+        if let Some(mut triggers) = self.triggers.remove(former) {
+            Arc::make_mut(&mut triggers).former_job = Some(former.clone());
+            self.triggers.insert(id.clone(), triggers);
+        }
+    }
+
     /// Follows a new version of a job.
     pub(crate) fn define_triggers(&mut self, definition: &JobDefinition) {
         if definition.has_triggers() || self.triggers.contains_key(&definition.id()) {

@@ -31,6 +31,7 @@ fn of_job<'a>(
         paused: triggers.paused.clone().map(Into::into),
         events: triggers.events.iter().map(|event| (**event).clone()).collect(),
         failed_keys: triggers.failed_keys.clone(),
+        former_job: triggers.former_job.as_ref().map(JobId::to_string).unwrap_or_default(),
         ..empty()
     };
     let mut keys = triggers.keys.iter();
@@ -58,6 +59,10 @@ pub(crate) fn add(state: &mut State, item: SnapshotTriggers) -> Result<(), Strin
     if let Some(watch) = item.watch {
         triggers.watch = watch;
         triggers.failed_keys = item.failed_keys;
+        if !item.former_job.is_empty() {
+            let former = item.former_job.parse::<JobId>();
+            triggers.former_job = Some(former.map_err(|_| "a former job has an invalid name")?);
+        }
         triggers.paused = item.paused.map(Into::into);
         triggers.events = item.events.into_iter().map(Arc::new).collect();
     }

@@ -32,7 +32,7 @@ pub(super) async fn deliver(
     let header =
         |name: &str| Some(String::from_utf8_lossy(headers.get(name)?.as_bytes()).into_owned());
     let triggers = rest.service.handle.triggers();
-    let job = job.parse::<JobId>().map_err(|_| unsigned())?;
+    let job = triggers.job_of_webhook(&job.parse::<JobId>().map_err(|_| unsigned())?);
     if !triggers.may_be_delivery(&job, &header) {
         triggers.note_unsigned(&job, &header).await;
         return Err(unsigned());

@@ -8,6 +8,31 @@ use query::jobs::FoundJob;
 use state_machine::{Schedule, Succession};
 use timetable::{Timetable, Zones};
 
+/// A warning if the URL of a webhook changes, or if its former one stops working.
+fn url_warning(view: &View, before: &FoundJob, definition: &JobDefinition) -> Option<String> {
+    if before.definition.webhook.is_none() || definition.webhook.is_none() {
+        return None;
+    }
+
+    let id = definition.id();
+    let former = definition.former_id();
+    let mut changes = Vec::new();
+    if before.id != id {
+        changes.push(format!(
+            "its webhook moves to `/hooks/{id}`; change its senders, since `/hooks/{0}` works only while `renamed_from` stays and no job is named `{0}`",
+            before.id
+        ));
+    }
+    if let Some(ending) = before.definition.former_id()
+        && former.as_ref() != Some(&ending)
+        && ending != id
+        && view.state.job_of_webhook(&ending) == before.id
+    {
+        changes.push(format!("`/hooks/{ending}` no longer reaches it"));
+    }
+    (!changes.is_empty()).then(|| format!("`{id}`: {}", changes.join("; ")))
+}
+
 /// The next tick, the pauses that go on, and warnings of pauses that end.
 /// `omitted` are the ticks whose day has had one. `view` is from before the definition is applied.
 pub(super) fn outlook(
@@ -34,6 +59,9 @@ pub(super) fn outlook(
             "`{id}` replaces `{former}`, and keeps the states of its ticks; the earlier runs and `windlass schedule history {former}` keep the old name"
         ));
     }
+    applied
+        .warnings
+        .extend(before.as_ref().and_then(|before| url_warning(view, before, definition)));
     let mut next = Vec::new();
     for (position, spec) in definition.schedules.iter().enumerate() {
         if let Some(because) = succession.pause_source(position).and_then(|at| pause(&states[at])) {

@@ -41,6 +41,11 @@ pub fn change(job: &FoundJob, kind: change_triggers::Kind) -> command::Kind {
 }
 
 impl Triggers<'_> {
+    /// The job that gets the deliveries to `/hooks/NAMED`. It asks no other node.
+    pub fn job_of_webhook(&self, named: &JobId) -> JobId {
+        self.state.applied_view().state.job_of_webhook(named)
+    }
+
     /// A job that has a webhook, with the secret of that.
     fn webhook(&self, view: &View, id: &JobId) -> Option<(FoundJob, String)> {
         view.state.triggers().get(id)?;

@@ -90,6 +90,23 @@ fn a_rename_waits_for_the_runs_that_take_turns() {
 }
 
 #[test]
+fn a_former_name_leads_to_the_job_that_was_last_renamed_from_it() {
+    let reached = |world: &World| world.state.job_of_webhook(&job("deploy").id()).to_string();
+    let mut world = World::with_job(&with_webhook("deploy", true));
+    world.accept(apply(&renamed("ship", "deploy")));
+    world.accept(apply(&renamed("copy", "deploy")));
+    world.state = restored(&world.state, 100);
+    assert_eq!(reached(&world), "ship");
+
+    world.accept(apply(&with_webhook("deploy", true)));
+    assert_eq!(reached(&world), "deploy");
+    world.accept(apply(&renamed("upload", "deploy")));
+    assert_eq!(reached(&world), "upload");
+    world.accept(apply(&with_webhook("upload", true)));
+    assert_eq!(reached(&world), "deploy");
+}
+
+#[test]
 fn canceling_a_waiting_run_releases_no_later_one() {
     let mut world = after_three_deliveries(&with_webhook("deploy", true));
     world.accept(cancel(2));

@@ -73,6 +73,24 @@ fn a_delivery_has_one_run_whatever_the_version_and_across_a_crash() {
 }
 
 #[test]
+fn the_former_url_reaches_a_renamed_job_while_its_file_says_so() {
+    let node = with_webhook();
+    let apply_as = |head: &str| {
+        write(&node, "ship.yaml", &DEPLOY.replace("name: deploy", head));
+        line(&node, "apply ship.yaml").to_string()
+    };
+    let said = apply_as("name: ship\nrenamed_from: deploy");
+    assert!(said.contains("moves to `/hooks/ship`"), "{said}");
+    deliver(&node, "1", "open sesame", &push("a")).with(201);
+    deliver(&node, "2", "guessed", &push("b")).with(401);
+    assert_eq!(outcomes(&node, "ship"), ["ran", "unsigned"]);
+
+    let said = apply_as("name: ship");
+    assert!(said.contains("`/hooks/deploy` no longer reaches it"), "{said}");
+    deliver(&node, "3", "open sesame", &push("c")).with(401);
+}
+
+#[test]
 fn a_wrong_secret_is_noted_once_and_found_until_a_signed_delivery() {
     let node = with_webhook();
     let is_named = || line(&node, "doctor --json").stdout().contains("had a wrong secret");
