@@ -165,6 +165,7 @@ impl Handle {
             state: &self.state,
             committer: &self.committer,
             directory: &self.parts.directory,
+            history: &self.parts.stores.history,
             node: self.info.node,
             secrets: &self.parts.stores.secrets,
             provider: &self.parts.provider,

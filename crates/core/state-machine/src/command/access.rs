@@ -73,6 +73,7 @@ pub(crate) fn apply(
 /// The lowest level that knows all fields of a change.
 pub(crate) fn level_of(change: &ChangeAccess) -> u32 {
     match &change.kind {
+        Some(Kind::SetRule(rule)) if rule.denied_uid.is_some() => level::SAFE_DEFAULTS,
         Some(Kind::SetRule(rule)) if rule.denies_shown_name => level::SIGN_ON_NAMES,
         Some(Kind::SetSignOn(SignOn { provider: Some(provider), .. }))
             if !provider.user_domain.is_empty() =>

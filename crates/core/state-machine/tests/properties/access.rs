@@ -127,6 +127,16 @@ fn a_batch_that_older_nodes_apply_stores_no_field_that_they_lack() {
     assert_eq!(state.access(), State::new().access());
 }
 
+#[test]
+fn the_uid_of_a_denial_needs_its_level() {
+    let denial = AccessRule { is_denied: true, denied_uid: Some(3003), ..Default::default() };
+    for (level, rules) in [(level::SAFE_DEFAULTS - 1, 0), (level::SAFE_DEFAULTS, 1)] {
+        let mut state = founded(level);
+        apply(&mut state, level, command(Change::SetRule(denial.clone())));
+        assert_eq!(state.access().rules().count(), rules);
+    }
+}
+
 /// Registers a job with a schedule in the name of the person `oidc:1`.
 fn apply_nightly(state: &mut State, level: u32) {
     let mut definition = JobDefinition::new(JobSpec {

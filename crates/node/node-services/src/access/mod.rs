@@ -3,6 +3,7 @@
 mod logins;
 mod provider;
 mod renewals;
+mod reused_names;
 mod rules;
 mod unix;
 mod work;
@@ -15,6 +16,7 @@ use node_cluster::commit::{Committer, check_lengths};
 use node_cluster::read::StateReader;
 use proto::record::command::Kind;
 use proto::record::{ChangeAccess, Person, change_access};
+use query::HistoryReader;
 pub use state_machine::access::{Rights, Unadmitted, actor, is_named_by, user_id};
 use users::Directory;
 
@@ -29,6 +31,7 @@ pub struct Access<'a> {
     pub(crate) state: &'a StateReader,
     pub(crate) committer: &'a Committer,
     pub(crate) directory: &'a Directory,
+    pub(crate) history: &'a HistoryReader,
     pub(crate) node: NodeId,
     pub(crate) secrets: &'a Secrets,
     pub(crate) provider: &'a ProviderCache,

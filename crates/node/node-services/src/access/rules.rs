@@ -53,21 +53,29 @@ impl Access<'_> {
                         "`windlass access ls` shows the rules; `windlass access deny` blocks a user whom a group's rule allows",
                     )));
                 }
+                self.check_lifting(&view.state, &subject, None).await?;
                 Kind::RemoveRules(subject.to_string())
             }
             RuleChange::Set(rule) => {
                 let (id, subject) = resolve(&view.state, subject)?;
                 let denies_shown_name =
                     rule.is_denied && subject.kind == SubjectKind::OidcUser && id.is_empty();
+                let denied_uid = if rule.is_denied {
+                    self.uid_to_note(&view.state, &subject).await
+                } else {
+                    None
+                };
                 let created_ms = system::now_ms();
                 let rule = AccessRule {
                     subject: subject.to_string(),
                     id,
                     denies_shown_name,
+                    denied_uid,
                     created_ms,
                     creator: because.actor.to_string(),
                     ..*rule
                 };
+                self.check_lifting(&view.state, &subject, Some(&rule)).await?;
                 answer.removed = access.replaced_by(&rule).cloned().collect();
                 if let Some(mismatch) = self.mismatch_warning(&view.state, &subject, &rule).await {
                     refuse_missed_denial(&view.state, &subject, &rule, &mismatch)?;

@@ -1,4 +1,4 @@
-//! What acts for people while they are away: their runs, registered jobs and tokens.
+//! What acts for people while they are away: their runs, registered jobs, tokens and secrets.
 
 #[cfg(test)]
 mod tests;
@@ -13,7 +13,7 @@ use proto::record::Person;
 use state_machine::State;
 use state_machine::access::{Rights, Unadmitted, actor, user_id};
 
-/// The most runs that are listed, and likewise jobs and tokens.
+/// The most runs that are listed, and likewise jobs, tokens and secrets.
 const LISTED_MAX: usize = 1_000;
 
 /// The work of the people whom a rule denies.
@@ -48,6 +48,7 @@ pub fn work_of_denied(state: &State, rule: &AccessRule) -> Work {
         work.add_runs(state, &denied);
         work.add_jobs(state, &denied);
         work.add_tokens(state, &denied);
+        work.add_secrets(state, &denied);
     }
     work.users = denied.users;
     work
@@ -217,6 +218,23 @@ impl Work {
                 state: "valid".to_owned(),
                 triggers: Vec::new(),
                 relation: relation.to_owned(),
+                can_end: false,
+            };
+            self.list(item, listed_max);
+        }
+    }
+
+    /// Secrets stay too, since nobody could get their values back.
+    fn add_secrets(&mut self, state: &State, denied: &Denied) {
+        let listed_max = self.listed.items.len() + LISTED_MAX;
+        for secret in state.secrets().iter().filter(|one| denied.owners.contains(&one.owner)) {
+            let item = WorkItem {
+                kind: "secret".to_owned(),
+                id: secret.name.clone(),
+                owner: secret.owner.clone(),
+                state: "stored".to_owned(),
+                triggers: Vec::new(),
+                relation: "owner".to_owned(),
                 can_end: false,
             };
             self.list(item, listed_max);

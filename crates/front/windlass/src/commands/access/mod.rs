@@ -45,7 +45,7 @@ enum Command {
     Allow(AllowArgs),
     /// Deny access, overriding all other rules
     ///
-    /// It lists the runs, jobs and tokens that still act for the subject.
+    /// It lists the runs, jobs, tokens and secrets that the subject still has.
     Deny(DenyArgs),
     /// Remove the rules of a subject
     Rm(ChangeArgs),

@@ -34,6 +34,7 @@ pub(super) fn show(work: &RemainingWork, end_work: bool, dry_run: bool) -> Resul
             "`windlass apply` takes over a job that stays, and `windlass job rm NAME` removes it",
         ),
         ("token", "tokens work until `windlass token revoke NAME`"),
+        ("secret", "secrets stay until `windlass secret rm NAME`"),
     ];
     for (kind, remedy) in remedies {
         if work.items.iter().any(|item| item.kind == kind && !item.can_end) {

@@ -328,6 +328,34 @@ fn a_denial_lists_her_work_and_ends_it_on_request() {
 }
 
 #[test]
+fn a_denial_stays_while_another_account_could_get_what_she_has_left() {
+    let lab = Lab::admitting_its_group();
+    done(lab.by("bob", "run", "true"));
+    lab.admin("access deny user:bob");
+    lab.admin("access rm user:bob");
+
+    // This name has no account any more.
+    lab.admin("access allow user:left --role submitter");
+    token(&lab.node, "left", "--role submitter --run-as left");
+    write(&lab.node, "key", "sesame");
+    done(with(&lab.node, "left", "secret set key --file key", ""));
+    done(with(&lab.node, "left", "run -d --hold", "true"));
+    let listed = lab.admin("access deny user:left");
+    assert!(listed.contains("secret key is still stored"), "{listed}");
+
+    let by_admin = |line: &str| lab.node.windlass(&words(line, ""));
+    refused(by_admin("access rm user:left"), "`windlass secret rm key`");
+    refused(by_admin("access allow user:left --role viewer"), "stays denied");
+    lab.admin("access allow user:left --role submitter --owner left --dry-run");
+    lab.admin("secret rm key");
+    lab.admin("cancel 2");
+    by_admin("wait 2");
+    refused(by_admin("access rm user:left"), "`windlass purge --owner left`");
+    lab.admin("purge --owner left --yes");
+    lab.admin("access rm user:left");
+}
+
+#[test]
 fn a_schedule_outlasts_an_absent_directory_but_not_its_author() {
     let mut lab = Lab::admitting_its_group();
     lab.apply("ann", "of-ann");
