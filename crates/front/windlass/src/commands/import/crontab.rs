@@ -19,6 +19,11 @@ pub(super) fn is_spool(directory: &Path) -> bool {
     SPOOLS.iter().any(|spool| directory.ends_with(spool))
 }
 
+/// The file in the identity of a crontab; `None` for the one that cron keeps for a user.
+pub(super) fn file_of(identity: &str) -> Option<&Path> {
+    identity.split_once(':').map(|(_, path)| Path::new(path))
+}
+
 /// A crontab as it was read.
 pub(super) struct Crontab {
     /// `None` for the user's own.
@@ -41,6 +46,22 @@ impl Crontab {
             }
         };
         Ok(Crontab { file, name, text })
+    }
+
+    /// The crontab with this identity, if it is still there and can be read.
+    pub(super) fn find(identity: &str) -> Option<Crontab> {
+        let files = match file_of(identity) {
+            Some(file) => vec![file.to_owned()],
+            None if identity == users::User::own().name => return Crontab::read(None).ok(),
+            None => SPOOLS.map(|spool| Path::new("/var").join(spool).join(identity)).to_vec(),
+        };
+        Crontab::read(Some(files.into_iter().find(|file| file.is_file())?)).ok()
+    }
+
+    /// Whether both were read from one file, by whichever paths.
+    pub(super) fn is_same_file(&self, other: &Crontab) -> bool {
+        let real = |crontab: &Crontab| fs::canonicalize(crontab.file.as_ref()?).ok();
+        real(self) == real(other)
     }
 
     /// Whether it lies where cron reads a user in each line.

@@ -1,6 +1,7 @@
 //! `windlass import`: registers what other schedulers have been running.
 
 mod crontab;
+mod deleted_files;
 mod directory;
 mod disk;
 mod machine;
@@ -318,6 +319,14 @@ async fn import_directory(
             }
         }
     }
+
+    // By now the jobs of a file that was only renamed have moved.
+    if !args.common.dry_run && !args.keep {
+        let client = Client::connect(target).await?;
+        if let Some(node) = args.common.node(&client).await? {
+            report.append(deleted_files::report(path, &node, &job::all(&client).await?.jobs));
+        }
+    }
     Ok((report, applied))
 }
 
@@ -374,13 +383,16 @@ impl CrontabArgs {
 
             let others = OtherCrontabs {
                 registered: &registered,
+                crontab: &crontab,
                 source: &source,
-                system_file: if is_system { crontab.file.as_deref() } else { None },
+                node: &node,
+                is_system,
                 cron: self.cron(),
             };
             let refusals = others.refusals(&mut client, &report.import.jobs).await?;
             report.refuse_lines(refusals);
             source.assign(&client, &registered, &mut report, with_line, self.keep).await?;
+            report.origin = Some(identity);
         }
         if report.import.jobs.is_empty() {
             return Ok((report, Vec::new()));

@@ -1,7 +1,8 @@
 //! Keeps a crontab from taking the job of another one, whose line would then run nowhere.
 //!
 //! A file may be a copy of another, or the same one under a new name, and a source does not tell which. So a job
-//! moves only if it stays as it is, and if no file next to this one says that the job has taken its line over.
+//! moves only if it stays as it is, and if neither the crontab that it came from nor a file next to this one says
+//! that the job has taken its line over.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -11,6 +12,7 @@ use client::Client;
 use import::{Cron, ImportedJob, Note, Verdict};
 use proto::api::JobSummary;
 
+use super::crontab::Crontab;
 use super::directory::Directory;
 use super::register;
 use super::source::Source;
@@ -20,10 +22,12 @@ use crate::job_file::read_text;
 /// What may have a claim to the jobs of a crontab.
 pub(super) struct OtherCrontabs<'a> {
     pub(super) registered: &'a [JobSummary],
-    /// The source of the crontab itself.
+    /// The crontab itself, its source and its node.
+    pub(super) crontab: &'a Crontab,
     pub(super) source: &'a Source,
-    /// The file of the crontab, if it is one of the system, which has others next to it.
-    pub(super) system_file: Option<&'a Path>,
+    pub(super) node: &'a str,
+    /// Whether it is one of the system, which has others next to it.
+    pub(super) is_system: bool,
     pub(super) cron: Cron,
 }
 
@@ -35,16 +39,17 @@ impl OtherCrontabs<'_> {
         jobs: &[ImportedJob],
     ) -> Result<Vec<Note>, Failure> {
         let foreign = self.registered.iter().filter(|job| !self.source.has_name(&job.source));
-        let sources: BTreeMap<&str, &str> =
-            foreign.map(|job| (job.job.as_str(), job.source.as_str())).collect();
+        let foreign: BTreeMap<&str, &JobSummary> =
+            foreign.map(|job| (job.job.as_str(), job)).collect();
         let mut claims = None;
 
         let mut notes = Vec::new();
         for job in jobs {
             let id = job.definition.id().to_string();
-            let Some(&source) = sources.get(id.as_str()) else { continue };
+            let Some(&registered) = foreign.get(id.as_str()) else { continue };
+            let source = registered.source.as_str();
             let claimant = claims.get_or_insert_with(|| self.claims()).get(&id).cloned();
-            let text = if let Some(file) = claimant {
+            let text = if let Some(file) = claimant.or_else(|| self.original(registered)) {
                 claimed(&id, job, &file)
             } else if Source::is_of_crontab(source)
                 && register::would_change(client, job, source).await?
@@ -65,6 +70,18 @@ impl OtherCrontabs<'_> {
         Ok(notes)
     }
 
+    /// The name of the crontab that a job came from, if that is another one and still has the job's line.
+    fn original(&self, job: &JobSummary) -> Option<String> {
+        let identity = register::origin(job)?;
+        if !Source::new(identity, self.node).has_name(&job.source) {
+            return None;
+        }
+
+        let original = Crontab::find(identity)?;
+        let has_line = import::taken_over_jobs(&original.text).any(|id| id == job.job);
+        (has_line && !original.is_same_file(self.crontab)).then_some(original.name)
+    }
+
     /// The jobs that have taken over a line of a file next to this one, each with that file.
     fn claims(&self) -> BTreeMap<String, String> {
         let mut claims = BTreeMap::new();
@@ -77,8 +94,8 @@ impl OtherCrontabs<'_> {
 
     /// The other files that cron would read in its directory.
     fn neighbours(&self) -> Option<Vec<PathBuf>> {
-        let file = std::path::absolute(self.system_file?).ok()?;
-        if file == Path::new("/etc/crontab") {
+        let file = std::path::absolute(self.crontab.file.as_ref()?).ok()?;
+        if !self.is_system || file == Path::new("/etc/crontab") {
             return None;
         }
 
@@ -92,7 +109,7 @@ impl OtherCrontabs<'_> {
 
 fn claimed(id: &str, job: &ImportedJob, file: &str) -> String {
     let advice = if job.is_taken_over {
-        "uncomment the line that is the copy, to give it a job of its own"
+        "uncomment the line that is the copy, to give it a job of its own; if the line was moved, delete it there"
     } else {
         "if this line is meant to run too, import this file with another `--prefix`"
     };

@@ -3,8 +3,10 @@
 use client::Client;
 use import::{Entry, ImportedJob, Note, Verdict};
 use model::JobDefinition;
+use model::job::limits::REASON_BYTES_MAX;
 use proto::api::{
-    AppliedJob, GetJobRequest, PauseScheduleRequest, UploadRequest, upload_request::Part,
+    AppliedJob, GetJobRequest, JobSummary, PauseScheduleRequest, UploadRequest,
+    upload_request::Part,
 };
 use tonic::Code;
 
@@ -17,6 +19,8 @@ use crate::user;
 /// The reasons of the versions that an import makes. Nothing else that is stored tells them from others.
 const REASON: &str = "import";
 const REASON_BEFORE_PAUSE: &str = "import, until it is paused";
+/// For a crontab, its identity follows: the source is a hash, from which its file cannot be found again.
+const REASON_BEFORE_ORIGIN: &str = "import of ";
 
 /// Registers the jobs of an import.
 pub(super) async fn all(
@@ -106,7 +110,14 @@ pub(super) async fn is_imported(client: &Client, id: &str) -> Result<bool, Failu
     let answer = answer.map_err(|status| client.failure(&format!("look for `{id}`"), &status))?;
     let current = answer.into_inner().versions.into_iter().next().unwrap_or_default();
     let reason = current.because.unwrap_or_default().reason;
-    Ok(reason == REASON || reason == REASON_BEFORE_PAUSE)
+    Ok(reason == REASON
+        || reason == REASON_BEFORE_PAUSE
+        || reason.starts_with(REASON_BEFORE_ORIGIN))
+}
+
+/// The identity of the crontab whose import has made the current version of a job.
+pub(super) fn origin(job: &JobSummary) -> Option<&str> {
+    job.version.as_ref()?.because.as_ref()?.reason.strip_prefix(REASON_BEFORE_ORIGIN)
 }
 
 /// Fails if the cluster would refuse a job, or if the node to which it is pinned cannot run it now.
@@ -127,10 +138,12 @@ pub(super) async fn check_node(client: &Client, report: &Report) -> Result<(), F
 fn registration(report: &Report, dry_run: bool) -> Registration {
     let definitions = report.import.jobs.iter().map(|job| job.definition.clone()).collect();
     let source = Source::named(report.source.clone());
+    let reason = report.origin.as_ref().map(|origin| format!("{REASON_BEFORE_ORIGIN}{origin}"));
+    let reason = reason.filter(|reason| reason.len() <= REASON_BYTES_MAX);
     Registration {
         definitions,
         dry_run,
-        reason: REASON.to_owned(),
+        reason: reason.unwrap_or_else(|| REASON.to_owned()),
         source,
         ..Registration::default()
     }

@@ -16,6 +16,8 @@ pub(super) struct Report {
     pub(super) import: Import,
     /// The source that its jobs are registered with.
     pub(super) source: Option<String>,
+    /// The identity of the crontab, which the versions of its jobs record.
+    pub(super) origin: Option<String>,
     files: Vec<String>,
     /// For each job, the position of its file.
     job_files: Vec<usize>,
@@ -32,7 +34,7 @@ fn verdict(note: &Note) -> &'static str {
 impl Report {
     pub(super) fn new(import: Import, mut files: Vec<String>) -> Report {
         files.extend(import.more_files.iter().cloned());
-        Report { job_files: vec![0; import.jobs.len()], import, source: None, files }
+        Report { job_files: vec![0; import.jobs.len()], import, source: None, origin: None, files }
     }
 
     /// The report on a file of which nothing was imported.

@@ -51,8 +51,7 @@ impl Source {
         with_line: BTreeSet<String>,
         keeps_gone: bool,
     ) -> Result<(), Failure> {
-        let generations = registered.iter().filter_map(|job| self.generation(&job.source));
-        let generation = generations.max().unwrap_or(0);
+        let generation = self.latest_generation(registered);
         let name = self.name(generation);
 
         let mut new = ids(&report.import);
@@ -80,6 +79,15 @@ impl Source {
             }
         }
         Ok(())
+    }
+
+    /// Whether a job is of this source, and has not been kept without a line.
+    pub(super) fn expects_line_for(&self, job: &JobSummary, registered: &[JobSummary]) -> bool {
+        self.generation(&job.source).is_some_and(|own| own == self.latest_generation(registered))
+    }
+
+    fn latest_generation(&self, registered: &[JobSummary]) -> u32 {
+        registered.iter().filter_map(|job| self.generation(&job.source)).max().unwrap_or(0)
     }
 
     fn name(&self, generation: u32) -> String {

@@ -98,7 +98,7 @@ fn a_deleted_line_is_refused_until_its_job_is_removed_or_kept() {
 }
 
 #[test]
-fn a_crontab_that_is_moved_keeps_its_job_and_an_edited_copy_does_not_get_it() {
+fn a_crontab_that_is_moved_keeps_its_job_and_a_copy_does_not_get_it() {
     let node = Home::new().up();
     let import = |file: &str| line(&node, &format!("import crontab {file} --take-over"));
     let text = format!("DB_PASSWORD=first\n{CRONTAB}");
@@ -106,12 +106,14 @@ fn a_crontab_that_is_moved_keeps_its_job_and_an_edited_copy_does_not_get_it() {
     done(import("old"));
     let taken = read(&node, "old");
     write(&node, "moved", &taken);
-    done(import("moved"));
+    refused(import("moved"), "uncomment the line that is the copy");
+    std::fs::remove_file(node.home().path().join("old")).unwrap();
 
     for (old, new) in [("hello", "bye"), ("first", "second")] {
         write(&node, "copy", &taken.replace(old, new));
         refused(import("copy"), "comes from another crontab");
     }
+    done(import("moved"));
     assert!(done(import("moved")).contains("unchanged"));
 
     write(&node, "moved", &taken.replace("hello", "bye"));
@@ -138,6 +140,25 @@ fn two_files_of_a_directory_never_share_a_job_that_has_taken_a_line_over() {
     refused(import("cron.d/wiki"), "uncomment the line that is the copy");
     std::fs::remove_file(node.home().path().join("cron.d/shop")).unwrap();
     done(import("cron.d"));
+}
+
+#[test]
+fn a_file_that_is_deleted_from_a_directory_is_refused_until_its_job_is_removed() {
+    let node = Home::new().up();
+    let import = |flags: &str| line(&node, &format!("import crontab cron.d --take-over {flags}"));
+    let directory = node.home().path().join("cron.d");
+    std::fs::create_dir(&directory).unwrap();
+    write(&node, "cron.d/shop", &format!("7 3 29 2 * {} date\n", users::User::own().name));
+    done(import(""));
+    std::fs::rename(directory.join("shop"), directory.join("store")).unwrap();
+    done(import(""));
+
+    let [name] = &names(&node)[..] else { panic!("{:?}", names(&node)) };
+    std::fs::remove_file(directory.join("store")).unwrap();
+    refused(import(""), &format!("`windlass job rm {name}`"));
+    done(import("--keep"));
+    done(node.windlass(&["job", "rm", name]));
+    done(import(""));
 }
 
 #[test]
