@@ -232,6 +232,8 @@ fn add_version(
     }
 
     let schedules = next_schedules(state, definition, &earlier, &succession, now_ms, context.level);
+    let pause = state.jobs.get(earlier_id).and_then(|job| job.pause_for_new(context.level));
+    let pause = pause.cloned();
     let before = state.jobs.get(&id);
     let is_update = before.is_some() || renamed.is_some();
     let kept = before.map_or(&[][..], |job| &job.versions);
@@ -256,10 +258,16 @@ fn add_version(
     }
 
     // Resume the schedules that were paused because the last author had lost the rights for them.
+    // One that is added to a paused job begins paused.
     for position in 0..definition.schedules.len() {
         Scheduler::with(state, context, &id, position, |scheduler| {
             if scheduler.schedule.paused.as_ref().is_some_and(|pause| pause.is_for_token()) {
                 scheduler.resume(&because);
+            }
+            if let Some(pause) = &pause
+                && scheduler.schedule.paused.is_none()
+            {
+                scheduler.pause(pause.clone());
             }
         });
     }

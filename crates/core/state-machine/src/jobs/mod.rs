@@ -153,6 +153,16 @@ impl RegisteredJob {
     /// How many versions of a job are kept.
     pub const VERSIONS_MAX: usize = 100;
 
+    /// Why a new schedule begins paused at this level: people have paused all that the job has.
+    pub fn pause_for_new(&self, level: u32) -> Option<&Cause> {
+        let mut pauses = self.schedules.iter().map(|schedule| schedule.paused.as_deref());
+        let is_paused = pauses.all(|pause| pause.is_some_and(|pause| !pause.is_automatic()));
+        if !is_paused || level < model::level::SAFE_DEFAULTS {
+            return None;
+        }
+        Some(&self.schedules.first()?.paused.as_ref()?.because)
+    }
+
     /// The version that schedules and `run NAME` use.
     pub fn current(&self) -> &Arc<JobVersion> {
         self.versions.last().expect("a job has at least one version")

@@ -62,9 +62,11 @@ pub(super) fn outlook(
     applied
         .warnings
         .extend(before.as_ref().and_then(|before| url_warning(view, before, definition)));
+    let of_job = before.as_ref().and_then(|before| before.job.pause_for_new(view.state.level()));
     let mut next = Vec::new();
     for (position, spec) in definition.schedules.iter().enumerate() {
-        if let Some(because) = succession.pause_source(position).and_then(|at| pause(&states[at])) {
+        let own = succession.pause_source(position).and_then(|at| pause(&states[at]));
+        if let Some(because) = own.or(of_job) {
             let id = label(&definition.schedules, position);
             applied.paused.push(api::PausedSchedule { id, because: Some(because.clone().into()) });
             continue;
@@ -86,7 +88,7 @@ pub(super) fn outlook(
     }
 
     for (at, state) in states.iter().enumerate() {
-        if succession.successor(at).is_none() && pause(state).is_some() {
+        if succession.successor(at).is_none() && pause(state).is_some() && of_job.is_none() {
             applied.warnings.push(format!(
                 "the paused schedule `{}` is not in the new version, so its pause ends",
                 label(specs, at)

@@ -80,6 +80,8 @@ fn a_pause_moves_with_its_schedule() {
     let mut world = paused();
     world.tick([1, 2]);
     world.accept(apply(&every(&[7, 1])));
+    assert_eq!(pauses(&world), [true, true], "a new schedule of a paused job begins paused");
+    world.accept(set_paused(false));
     assert_eq!(pauses(&world), [false, true]);
     assert_eq!(ranges(&world), [(1, 2, 2, Paused)], "these ticks were those of `1`");
     world.accept(apply(&every(&[1, 8, 7])));

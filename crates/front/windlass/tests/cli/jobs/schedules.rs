@@ -143,6 +143,11 @@ fn plan_and_apply_say_what_becomes_of_a_pause() {
     apply(&node, &job(FAR));
     done(node.windlass(&["schedule", "pause", "t", "--reason", "repairs"]));
     let others = "{at: 2098-01-01 00:00}";
+    write(&node, "job.yaml", &job(&format!("{others}, {FAR}")));
+    let added = done(node.windlass(&["apply", "job.yaml"]));
+    assert!(added.contains("; t:1 stays paused (user:ann: repairs)"), "{added}");
+    done(node.windlass(&["schedule", "resume", "t:1"]));
+
     let edits = [
         (job(&format!("{others}, {FAR}")), "; t:2 stays paused (user:ann: repairs)", true),
         (job(others), "warning: the paused schedule `t:2` is not in the new version", false),
