@@ -51,21 +51,45 @@ fn read(path: &Path) -> io::Result<String> {
 }
 
 impl Text {
-    /// `None` for a usual file that is missing, or that this user may not read: it does not apply then.
+    /// `None` for a usual file that is missing, or that is not meant for this user: the machine's if only the
+    /// service may read it, or one in a home that the user cannot enter, as after `sudo -u`.
     pub(super) fn of(file: &File) -> Option<Text> {
         Text::with(file, read(&file.path))
     }
 
     fn with(file: &File, content: io::Result<String>) -> Option<Text> {
-        match content.as_ref().map_err(io::Error::kind) {
-            Err(ErrorKind::NotFound | ErrorKind::PermissionDenied) if !file.named => None,
-            _ => Some(Text { name: file.path.display().to_string(), content }),
+        let is_absent = match content.as_ref().map_err(io::Error::kind) {
+            Err(ErrorKind::NotFound) => true,
+            Err(ErrorKind::PermissionDenied) => {
+                file.path == Path::new(paths::SYSTEM) || !file.path.exists()
+            }
+            _ => false,
+        };
+        if is_absent && !file.named {
+            return None;
         }
+        Some(Text { name: file.path.display().to_string(), content })
     }
 
     /// The words that begin its lines, which may name commands.
     pub(super) fn words(&self) -> impl Iterator<Item = &str> {
         let lines = self.content.iter().flat_map(|content| content.lines());
         lines.filter_map(|line| Some(line.split_once(':')?.0))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_of_the_user_that_is_there_but_forbidden_is_not_skipped() {
+        let is_skipped = |path: &str| {
+            let file = File { path: path.into(), named: false };
+            Text::with(&file, Err(ErrorKind::PermissionDenied.into())).is_none()
+        };
+        assert!(!is_skipped(concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml")));
+        assert!(is_skipped("/nonexistent/windlass.yaml"));
+        assert!(is_skipped(paths::SYSTEM));
     }
 }
