@@ -27,6 +27,8 @@ pub(crate) fn apply(
             let rule = AccessRule {
                 created_ms: context.now_ms,
                 creator: because.actor.clone(),
+                // A denial cannot wait for the end of an upgrade, and holds without this.
+                denied_uid: rule.denied_uid.filter(|_| context.level >= level::SAFE_DEFAULTS),
                 ..rule.clone()
             };
             Some(set_rule(&mut state.access, rule)?)
@@ -73,7 +75,6 @@ pub(crate) fn apply(
 /// The lowest level that knows all fields of a change.
 pub(crate) fn level_of(change: &ChangeAccess) -> u32 {
     match &change.kind {
-        Some(Kind::SetRule(rule)) if rule.denied_uid.is_some() => level::SAFE_DEFAULTS,
         Some(Kind::SetRule(rule)) if rule.denies_shown_name => level::SIGN_ON_NAMES,
         Some(Kind::SetSignOn(SignOn { provider: Some(provider), .. }))
             if !provider.user_domain.is_empty() =>

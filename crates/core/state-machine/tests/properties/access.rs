@@ -128,12 +128,12 @@ fn a_batch_that_older_nodes_apply_stores_no_field_that_they_lack() {
 }
 
 #[test]
-fn the_uid_of_a_denial_needs_its_level() {
+fn a_denial_holds_at_each_level_and_keeps_its_uid_from_14_on() {
     let denial = AccessRule { is_denied: true, denied_uid: Some(3003), ..Default::default() };
-    for (level, rules) in [(level::SAFE_DEFAULTS - 1, 0), (level::SAFE_DEFAULTS, 1)] {
+    for (level, uid) in [(level::SAFE_DEFAULTS - 1, None), (level::SAFE_DEFAULTS, Some(3003))] {
         let mut state = founded(level);
         apply(&mut state, level, command(Change::SetRule(denial.clone())));
-        assert_eq!(state.access().rules().count(), rules);
+        assert_eq!(Vec::from_iter(state.access().rules().map(|rule| rule.denied_uid)), [uid]);
     }
 }
 

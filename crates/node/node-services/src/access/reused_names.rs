@@ -4,7 +4,7 @@
 //! at a call, but only noted by a denial, and compared when that is lifted.
 
 use history::RunFilter;
-use model::{Hinted, Refused, Subject, SubjectKind, level};
+use model::{Hinted, Refused, Subject, SubjectKind};
 use proto::job::AccessRule;
 use state_machine::State;
 use users::Key;
@@ -17,7 +17,7 @@ const NO_UID: u32 = u32::MAX;
 impl Access<'_> {
     /// The uid that a denial of this subject notes. A repeated one keeps that of the first.
     pub(super) async fn uid_to_note(&self, state: &State, subject: &Subject) -> Option<u32> {
-        if subject.kind != SubjectKind::User || state.level() < level::SAFE_DEFAULTS {
+        if subject.kind != SubjectKind::User {
             return None;
         }
         match noted_uid(state, subject) {
