@@ -285,7 +285,8 @@ impl World {
         if matches!(actor, Some(Actor::NodeLost | Actor::NodeRemoved)) {
             self.oracle.lost_with_node.insert(ended.attempt);
         }
-        self.oracle.outcomes.insert(ended.attempt, ended.outcome.clone());
+        let outcome = self.own_outcome(ended);
+        self.oracle.outcomes.insert(ended.attempt, outcome);
         let broken = self.oracle.note_end(ended, now);
         if let Some(what) = broken {
             self.broken(what);
@@ -313,6 +314,15 @@ impl World {
         ended.collect::<Vec<_>>().into_iter().next().or(broken)
     }
 
+    /// A recorded outcome, with a checkpoint only if its attempt has stored that.
+    fn own_outcome(&self, ended: &AttemptEnded) -> Outcome {
+        let mut outcome = ended.outcome.clone();
+        if self.passes_on_checkpoint(ended) {
+            outcome.results.checkpoint = None;
+        }
+        outcome
+    }
+
     /// Checks the recorded end of an attempt against what happened to its process.
     fn check_ended(&mut self, ended: &AttemptEnded, registers: &BTreeMap<NodeId, SupervisorId>) {
         let AttemptEnded { attempt, node, outcome, .. } = ended;
@@ -334,8 +344,8 @@ impl World {
             return self.broken(format!("{attempt} was given up although it waits for its node"));
         }
         let past_outcome = self.processes.past_outcome(*attempt, of);
-        let outcome =
-            &Outcome { stopped: outcome.stopped.map(StopCause::for_node), ..outcome.clone() };
+        let stopped = outcome.stopped.map(StopCause::for_node);
+        let outcome = &Outcome { stopped, ..self.own_outcome(ended) };
         let stopped = outcome.stopped == Some(StopCause::Drain) && past_outcome.is_some();
         if stopped && !self.oracle.interrupted.contains(attempt) {
             return self.broken(format!("{attempt} ran and was stopped before it had to"));

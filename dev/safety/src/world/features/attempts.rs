@@ -2,8 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use model::{Artifacts, Attempt, Element, Fence, JobSpec, Resources, RunId, TaskSpec, gpus};
+use model::{
+    Artifacts, Attempt, Element, Fence, JobSpec, Resources, RunId, StopCause, TaskSpec, TaskState,
+    gpus,
+};
 use proto::supervisor::Start;
+use state_machine::AttemptEnded;
 
 use crate::world::World;
 
@@ -42,14 +46,27 @@ impl World {
         }
     }
 
+    /// The last checkpoint that an earlier attempt of the same element has committed.
+    fn last_checkpoint(&self, attempt: Attempt, fence: Fence) -> Option<Artifacts> {
+        let earlier =
+            self.oracle_of(fence).outcomes.range(Attempt { number: 0, ..attempt }..attempt);
+        earlier.rev().find_map(|(_, end)| end.results.checkpoint.as_deref().copied())
+    }
+
+    /// Whether an end only names the checkpoint from which a rerun would continue, and has stored none.
+    pub(in crate::world) fn passes_on_checkpoint(&self, ended: &AttemptEnded) -> bool {
+        let named = ended.outcome.results.checkpoint.as_deref().copied();
+        ended.state.is_some_and(TaskState::is_unsuccessful)
+            && ended.outcome.stopped != Some(StopCause::Checkpoint)
+            && named == self.last_checkpoint(ended.attempt, ended.fence)
+    }
+
     /// Checks that an attempt starts from the last committed checkpoint of its element. Returns the
     /// work that is done already, in microseconds, which the model stores as the checkpoint's size.
     pub(in crate::world) fn resume(&mut self, attempt: Attempt, fence: Fence) -> u64 {
         let Some(told) = self.features.told.get(&(attempt, fence)) else { return 0 };
         let from = told.checkpoint;
-        let earlier =
-            self.oracle_of(fence).outcomes.range(Attempt { number: 0, ..attempt }..attempt);
-        let last = earlier.rev().find_map(|(_, end)| end.results.checkpoint.as_deref().copied());
+        let last = self.last_checkpoint(attempt, fence);
         if from != last {
             self.broken(format!("{attempt} starts from {from:?} instead of {last:?}"));
         }
