@@ -54,11 +54,11 @@ fn has_directives(script: &Path) -> bool {
 fn script_file(command: &[String]) -> Option<&String> {
     match command {
         [shell, rest @ ..] if is_shell(shell) => {
-            let is_text = |word: &str| word.starts_with('-') && word.ends_with('c');
+            let is_short = |word: &str| word.starts_with('-') && !word.starts_with("--");
+            let is_text = |word: &str| is_short(word) && word.ends_with('c');
             let is_option = |word: &str| word.starts_with('-') || word == "pipefail";
             // With `-n`, the shell only checks the syntax.
-            let is_check =
-                |word: &str| word.starts_with('-') && !word.starts_with("--") && word.contains('n');
+            let is_check = |word: &str| is_short(word) && word.contains('n');
             rest.iter()
                 .take_while(|word| !is_text(word.as_str()) && !is_check(word.as_str()))
                 .find(|word| !is_option(word.as_str()))
