@@ -354,11 +354,11 @@ fn an_output_may_be_written_again_with_its_content_and_time() {
 #[test]
 fn a_link_to_what_would_be_lost_arrives_as_a_copy() {
     let node = Home::new().up();
-    write(&node, "data", "input");
+    write(&node, "table", "input");
     let script = "mkdir -p ckpt/9 out/run; printf weights > ckpt/9/w; ln -s 9 ckpt/last; cd out
         ln -s ../ckpt/last/w best; ln -s ../ckpt/9 all
-        ln -s run latest; ln -s ../data input; ln -s none dangling; ln -s loop loop; ln -s .. up";
-    done(sh(&node, "--upload data --get out", script));
+        ln -s run latest; ln -s ../table input; ln -s none dangling; ln -s loop loop; ln -s .. up";
+    done(sh(&node, "--upload table --get out", script));
     assert_eq!([read(&node, "out/best"), read(&node, "out/all/w")], ["weights", "weights"]);
     for name in ["latest", "input", "dangling", "loop", "up"] {
         assert!(node.home().path().join("out").join(name).is_symlink(), "{name}");

@@ -207,15 +207,22 @@ fn a_form_says_what_it_has_not_done_and_keeps_what_was_typed() -> Result<()> {
     browser.until("document.querySelector('[name=script]')?.value === 'echo kept'")?;
     browser.click("A job file")?;
     browser.until("document.querySelector('[name=file]')?.value === 'kept too'")?;
-    windlass(&node, "schedule pause slow", "");
+    let job = |schedules: &str, task: &str| {
+        format!("{{name: pair, schedule: [{schedules}], tasks: [{task}]}}")
+    };
+    let kept = "{name: kept, at: 2098-01-01 00:00}";
+    apply(
+        &node,
+        &job(&format!("{kept}, {{name: gone, at: 2099-01-01 00:00}}"), "{script: 'true'}"),
+    );
+    windlass(&node, "schedule pause pair:gone", "");
     // Without an event the plan is not made, as if the button were pressed right after pasting.
-    let unscheduled = "{name: slow, tasks: [{script: 'true'}]}";
-    browser
-        .run("document.querySelector('[name=file]').value = arguments[0]", &[unscheduled.into()])?;
+    let pasted = job(kept, "{script: 'true'}");
+    browser.run("document.querySelector('[name=file]').value = arguments[0]", &[pasted.into()])?;
     browser.click("Register")?;
     browser.until_shown("Nothing was registered yet.")?;
-    assert_eq!(get(&node, "jobs/slow")["version"], 1);
-    set(&browser, "file", r#"{name: slow, tasks: [{command: [sh, -c, "a\r\nb"]}]}"#)?;
+    assert_eq!(get(&node, "jobs/pair")["version"], 1);
+    set(&browser, "file", &job(kept, r#"{command: [sh, -c, "a\r\nb"]}"#))?;
     browser.until_shown("is not in the new version, so its pause ends")?;
     until_readable(&browser, "has CR LF")?;
 
@@ -229,7 +236,7 @@ fn a_form_says_what_it_has_not_done_and_keeps_what_was_typed() -> Result<()> {
     browser.click("Audit")?;
     browser.until("document.querySelector('#actors [value=\"user:ann\"]')")?;
     set(&browser, "action", "apply-job")?;
-    browser.until("document.querySelectorAll('tbody tr').length === 1")?;
+    browser.until("document.querySelectorAll('tbody tr').length === 2")?;
     until_readable(&browser, "Actor")?;
     assert_eq!(browser.errors()?, NO_ERRORS);
     Ok(())
