@@ -1,5 +1,6 @@
 //! The call that repeats a run, with the same job or with a corrected one.
 
+use model::definition::{Alert, AlertKind};
 use model::{Hinted, JobId, JobSpec, Purpose, Role, Source, TaskFiles};
 use node_services::Refused;
 use node_services::query::jobs::FoundJob;
@@ -162,6 +163,11 @@ impl Service {
         let moment =
             source.received.moment.unwrap_or_else(|| timetable::moment(&found.definition, at_ms));
         let mut job = self.instance(caller, &found, &params.values, moment).await?;
+        if source.tick_ms == 0 {
+            let before = before.map(|before| before.job.alerts.as_slice());
+            let added = added_alerts(&old.alerts, before, &job.alerts);
+            job.alerts.extend(added);
+        }
         job.source = Some(Box::new(Source { version: found.version.number, ..source.clone() }));
         crate::calls::jobs::aim(caller, &view, &mut job, &aim_of(old))?;
         if !is_latest {
@@ -174,4 +180,61 @@ impl Service {
 /// A rerun with another job stays on the nodes that the run was aimed at.
 fn aim_of(run: &JobSpec) -> model::job::Aim {
     model::job::Aim { nodes: run.aimed_at().to_vec(), allow_drained: false }
+}
+
+/// The alerts that a run has got beyond those of its version, `before`, and that the job lacks `now`. They keep
+/// their authors, as in a rerun with the same job.
+///
+/// Without that version any of them may have been added. Then all messages stay, but a job that the owner may have
+/// taken out on purpose stays only if a failure would otherwise raise nothing.
+fn added_alerts(of_run: &[Alert], before: Option<&[Alert]>, now: &[Alert]) -> Vec<Alert> {
+    let is_same = |a: &Alert, b: &Alert| a.on == b.on && a.target.receiver() == b.target.receiver();
+    let mut added = of_run.to_vec();
+    if let Some(before) = before {
+        for own in before {
+            if let Some(position) = added.iter().position(|alert| is_same(alert, own)) {
+                added.remove(position);
+            }
+        }
+    } else {
+        let is_failure_silent = now.iter().all(|own| own.on != AlertKind::Failed);
+        added.retain(|alert| {
+            alert.is_message_for(alert.on) || (alert.on == AlertKind::Failed && is_failure_silent)
+        });
+    }
+
+    added.retain(|alert| !now.iter().any(|own| is_same(alert, own)));
+    added
+}
+
+#[cfg(test)]
+mod tests {
+    use model::definition::AlertTarget;
+
+    use super::*;
+
+    /// An alert of a failure for each word: `job` starts a job, and any other names a receiver.
+    fn alerts(words: &str) -> Vec<Alert> {
+        let target = |word: &str| match word {
+            "job" => AlertTarget::Job(JobId::new("default", word)),
+            _ => AlertTarget::Receiver(word.to_owned()),
+        };
+        words.split_whitespace().map(|word| Alert::new(AlertKind::Failed, target(word))).collect()
+    }
+
+    #[test]
+    fn a_rerun_keeps_the_added_alerts_but_not_those_of_the_old_version() {
+        for (of_run, before, now, expected) in [
+            ("old added job", Some("old"), "new", "added job"),
+            ("old job", Some("old job"), "", ""),
+            ("old old", Some("old"), "", "old"),
+            ("added", Some(""), "added", ""),
+            ("old added job", None, "old", "added"),
+            ("job", None, "", "job"),
+        ] {
+            let before = before.map(alerts);
+            let added = added_alerts(&alerts(of_run), before.as_deref(), &alerts(now));
+            assert_eq!(added, alerts(expected), "{of_run} -> {now}");
+        }
+    }
 }

@@ -265,7 +265,7 @@ fn two_reruns_do_not_write_one_output_file_at_once() {
 }
 
 #[test]
-fn a_file_without_alerts_keeps_those_of_the_old_run() {
+fn a_rerun_with_another_job_keeps_the_alerts_of_flags() {
     let node = Home::new().up();
     apply(&node, "name: tell\ntasks: [{script: echo told >> told}]");
     write(&node, "j.yaml", "tasks: [{script: 'true'}]");
@@ -274,6 +274,12 @@ fn a_file_without_alerts_keeps_those_of_the_old_run() {
     write(&node, "j.yaml", "tasks: [{script: 'false'}]");
     done(line(&node, "rerun 1 --file j.yaml"));
     until(|| (read(&node, "told") == "told\n").then_some(()));
+
+    apply(&node, "name: registered\ntasks: [{script: 'true'}]");
+    done(line(&node, "run registered --on-failure job:tell"));
+    apply(&node, "name: registered\ntasks: [{script: 'false'}]");
+    done(line(&node, "rerun registered --latest"));
+    until(|| (read(&node, "told") == "told\ntold\n").then_some(()));
 }
 
 #[test]
