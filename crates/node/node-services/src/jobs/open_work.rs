@@ -2,7 +2,8 @@
 //!
 //! A file is easily deleted and brought back, but only the ledger outlasts a removal: a stale day would be out of
 //! sight, and a tick that waited would never run. `job rm` names its job, so it is never refused here.
-//! A job that a person has paused would return active, so it keeps at least one schedule too.
+//! A job or a schedule that a person has paused would return active. So a paused schedule is dropped only while the
+//! whole job is paused and keeps another, whose pause it would get on its return.
 
 use model::{Hinted, JobDefinition, JobId, Refused, TickResult, instant};
 use query::View;
@@ -25,7 +26,7 @@ pub(super) fn check_prune(
 ) -> Result<(), Refused> {
     let open = waiter
         .and_then(|waiter| awaited_failure(found, waiter))
-        .or_else(|| paused_schedule(found))
+        .or_else(|| (0..found.job.schedules.len()).find_map(|at| paused_schedule(found, at, false)))
         .or_else(|| paused_triggers(view, found))
         .or_else(|| (0..found.job.schedules.len()).find_map(|at| open_ticks(found, at, false)))
         .or_else(|| watched_keys(view, found));
@@ -45,8 +46,9 @@ pub(super) fn check_edit(view: &View, definition: &JobDefinition) -> Result<(), 
     let succession = Succession::new(earlier, &definition.schedules, view.state.level());
     let mut dropped = (0..earlier.len()).filter(|at| succession.successor(*at).is_none());
     let has_others = !definition.schedules.is_empty();
-    let pause = if has_others { None } else { paused_schedule(&found) };
-    let open = pause.or_else(|| dropped.find_map(|at| open_ticks(&found, at, has_others)));
+    let open = dropped.find_map(|at| {
+        paused_schedule(&found, at, has_others).or_else(|| open_ticks(&found, at, has_others))
+    });
     let Some(open) = open else { return Ok(()) };
 
     Err(open.refusal(&format!("remove the whole job first, with `windlass job rm {}`", found.id)))
@@ -66,14 +68,30 @@ fn is_paused_by_person(schedule: &Schedule) -> bool {
     schedule.paused.as_ref().is_some_and(|pause| !pause.is_automatic())
 }
 
-fn paused_schedule(found: &FoundJob) -> Option<OpenWork> {
-    let position = found.job.schedules.iter().position(|one| is_paused_by_person(one))?;
+/// The pause of a schedule, unless the job `has_others` that keep it.
+fn paused_schedule(found: &FoundJob, position: usize, has_others: bool) -> Option<OpenWork> {
+    let schedules = &found.job.schedules;
+    let is_kept = has_others && schedules.iter().all(|one| is_paused_by_person(one));
+    if is_kept || !is_paused_by_person(&schedules[position]) {
+        return None;
+    }
+
     let label = found.label(position);
-    Some(OpenWork {
-        what: "it is paused, and would be active if it came back".to_owned(),
-        how_to_settle: format!("keep it, or end the pause with `windlass schedule resume {label}`"),
-        label,
-    })
+    let mut how_to_settle =
+        format!("keep it, or end the pause with `windlass schedule resume {label}`");
+    if has_others {
+        how_to_settle = format!("{how_to_settle}, or {}", how_to_retire(found));
+    }
+    let what = "it is paused, and would be active if it came back".to_owned();
+    Some(OpenWork { label, what, how_to_settle })
+}
+
+/// How one of several schedules is dropped without running again.
+fn how_to_retire(found: &FoundJob) -> String {
+    format!(
+        "pause the whole job with `windlass schedule pause {}`, apply, and resume the other schedules",
+        found.id
+    )
 }
 
 fn paused_triggers(view: &View, found: &FoundJob) -> Option<OpenWork> {
@@ -90,7 +108,7 @@ fn paused_triggers(view: &View, found: &FoundJob) -> Option<OpenWork> {
 }
 
 /// A tick of a schedule that has yet to run, or to run again.
-/// If the job `has_others`, a pause gives up those that wait.
+/// If the job `has_others`, a pause of the job gives up those that wait.
 fn open_ticks(found: &FoundJob, position: usize, has_others: bool) -> Option<OpenWork> {
     let schedule = &found.job.schedules[position];
     let label = found.label(position);
@@ -110,9 +128,7 @@ fn open_ticks(found: &FoundJob, position: usize, has_others: bool) -> Option<Ope
         && let Some(pending) = schedule.queued().next()
     {
         let how = if has_others {
-            format!(
-                "let the waiting ticks run, or give them up with `windlass schedule pause {label}`"
-            )
+            format!("let the waiting ticks run, or give them up: {}", how_to_retire(found))
         } else {
             "let the waiting ticks run".to_owned()
         };

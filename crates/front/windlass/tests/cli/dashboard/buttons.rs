@@ -211,11 +211,10 @@ fn a_form_says_what_it_has_not_done_and_keeps_what_was_typed() -> Result<()> {
         format!("{{name: pair, schedule: [{schedules}], tasks: [{task}]}}")
     };
     let kept = "{name: kept, at: 2098-01-01 00:00}";
-    apply(
-        &node,
-        &job(&format!("{kept}, {{name: gone, at: 2099-01-01 00:00}}"), "{script: 'true'}"),
-    );
-    windlass(&node, "schedule pause pair:gone", "");
+    let gone = "{name: gone, at: 2099-01-01 00:00, pause_after_failures: 1}";
+    apply(&node, &job(&format!("{kept}, {gone}"), "{script: 'false'}"));
+    let failing = windlass(&node, "schedule run pair:gone", "");
+    node.windlass(&["wait", &failing]);
     // Without an event the plan is not made, as if the button were pressed right after pasting.
     let pasted = job(kept, "{script: 'true'}");
     browser.run("document.querySelector('[name=file]').value = arguments[0]", &[pasted.into()])?;

@@ -148,19 +148,27 @@ fn plan_and_apply_say_what_becomes_of_a_pause() {
     assert!(added.contains("; t:1 stays paused (user:ann: repairs)"), "{added}");
     done(node.windlass(&["schedule", "resume", "t:1"]));
 
-    let edits = [
-        (job(&format!("{others}, {FAR}")), "; t:2 stays paused (user:ann: repairs)", true),
-        (job(others), "warning: the paused schedule `t:2` is not in the new version", false),
-    ];
-    for (edited, said, is_paused) in edits {
-        write(&node, "job.yaml", &edited);
-        for command in ["plan", "apply"] {
-            let shown = node.windlass(&[command, "job.yaml"]).to_string();
-            assert!(shown.contains(said) && shown.contains("next tick 2098"), "{shown}");
-        }
-        let listed = done(node.windlass(&["schedule", "ls"]));
-        assert_eq!(listed.contains("t:2 is paused (user:ann): repairs"), is_paused, "{listed}");
+    for command in ["plan", "apply"] {
+        let shown = node.windlass(&[command, "job.yaml"]).to_string();
+        assert!(shown.contains("; t:2 stays paused (user:ann: repairs)"), "{shown}");
+        assert!(shown.contains("next tick 2098"), "{shown}");
     }
+
+    let renamed = format!("{others}, {{name: late, at: 2099-02-01 00:00}}");
+    for schedules in [renamed.as_str(), others] {
+        write(&node, "job.yaml", &job(schedules));
+        for command in ["plan", "apply"] {
+            refused(
+                node.windlass(&[command, "job.yaml"]),
+                "`t:2` would be removed, but it is paused",
+            );
+        }
+    }
+    let listed = done(node.windlass(&["schedule", "ls"]));
+    assert!(listed.contains("t:2 is paused (user:ann): repairs"), "{listed}");
+
+    done(node.windlass(&["schedule", "pause", "t"]));
+    apply(&node, &job(others));
 }
 
 #[test]
