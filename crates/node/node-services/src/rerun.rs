@@ -73,7 +73,10 @@ impl Reruns<'_> {
             )));
         }
 
-        let check = |history: &History| ticks::check_rerun(&view, history, run, &resolved.spec);
+        let check = |history: &History| {
+            ticks::check_rerun(&view, history, run, &resolved.spec)?;
+            ticks::check_rerun_of_child(&view, history, &resolved)
+        };
         self.history.read(check).await?;
 
         let of_tick = |spec: &JobSpec| spec.source.as_ref().is_some_and(|from| from.tick_ms > 0);

@@ -33,7 +33,9 @@ pub use downstream::Downstream;
 pub use marks::Marks;
 pub use moved::{passed_ticks, postponed_ticks};
 pub(crate) use obstructions::{Obstruction, Obstructions};
-pub use repeats::{check_rerun, is_built_on, is_for_another_day, stale_origin};
+pub use repeats::{
+    check_rerun, check_rerun_of_child, is_built_on, is_for_another_day, stale_origin,
+};
 pub use restate::{Restated, restated_ticks};
 pub use returns::check_returning_waits;
 pub(crate) use waits::{AWAITED_MAX, WAITS_MAX};

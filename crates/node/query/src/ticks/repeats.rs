@@ -1,11 +1,15 @@
 //! Keeps a repeat of a tick from making it look done with the wrong data.
 
+use std::sync::Arc;
+
 use history::History;
 use model::{Hinted, JobId, JobSpec, Moment, Refused, RunId, TickResult, TickState, instant};
 use state_machine::Schedule;
 
+use super::downstream::all_waiters;
 use super::{Tick, Ticks, moment};
 use crate::jobs::FoundJob;
+use crate::resolve::{Resolved, resolve};
 use crate::view::View;
 
 /// Refuses to rerun a run whose tick is gone, or would be built on a stale one.
@@ -52,6 +56,58 @@ pub fn check_rerun(
             let why = format!("its tick is built on one of `{}` that is stale", stale.schedule);
             refuse(why, &stale_origin(view, &found, position), "--unfinished --downstream")
         }
+    }
+}
+
+/// Refuses to rerun a run below a tick that has succeeded, if another job waits for its schedule. Only the end of the
+/// tick's own run makes the ticks stale that have built on it.
+pub fn check_rerun_of_child(
+    view: &View,
+    history: &History,
+    child: &Resolved,
+) -> Result<(), Refused> {
+    let Some((run, job)) = tick_above(view, history, child) else { return Ok(()) };
+    let id = view.state.jobs().current_id(&JobId::new(&job.namespace, &job.name), &job.owner);
+    let Some((found, position)) = schedule_in(view, &id, &job) else { return Ok(()) };
+    if all_waiters(view, &(id.clone(), position)).keys().all(|(waiter, _)| *waiter == id) {
+        return Ok(());
+    }
+
+    let ticks = Ticks::new(view, history, &found, position)?;
+    let at_ms = job.source.as_ref().map_or(0, |source| source.tick_ms);
+    // A tick of `schedule run` matters to others only if it covers a period.
+    let has_periods = found.definition.has_periods(&found.definition.schedules[position]);
+    let is_used = has_periods || !ticks.states.is_manual(at_ms);
+    let is_open = |tick: &Tick| tick.state != TickState::Succeeded;
+    if !is_used || ticks.list(at_ms..=at_ms, 1).iter().any(is_open) {
+        return Ok(());
+    }
+
+    Err(Refused::Conflict(Hinted::new(
+        format!(
+            "run {} is a part of a tick of `{}`, and the jobs that wait for it would not learn of this rerun",
+            child.run,
+            found.label(position)
+        ),
+        format!("`windlass rerun {run}` repeats the tick with its children"),
+    )))
+}
+
+/// The run of the tick that a run descends from, as far as history still knows.
+fn tick_above(view: &View, history: &History, run: &Resolved) -> Option<(RunId, Arc<JobSpec>)> {
+    let find = |run: RunId| resolve(view, history, &run.to_string()).ok();
+    let mut below = run.clone();
+    // Each step leads to an older run.
+    loop {
+        // A rerun has no parent, but does the work of the run that it repeats.
+        if let Some(first) = crate::older_runs(view, history, &below).last() {
+            below = find(*first)?;
+        }
+        let parent = find(below.spec.graph.parent?.attempt.element.run)?;
+        if parent.spec.source.as_ref().is_some_and(|source| source.tick_ms > 0) {
+            return Some((parent.run, parent.spec));
+        }
+        below = parent;
     }
 }
 
@@ -108,10 +164,14 @@ pub fn stale_origin(view: &View, found: &FoundJob, position: usize) -> String {
 
 /// The registered job and the position of the schedule that a run is of.
 fn schedule_of(view: &View, job: &JobSpec) -> Option<(FoundJob, usize)> {
-    let id = JobId::new(&job.namespace, &job.name);
-    let registered = view.state.jobs().get(&id).filter(|one| *one.owner == *job.owner)?;
+    schedule_in(view, &JobId::new(&job.namespace, &job.name), job)
+}
+
+/// The same, if its job is registered as `id`.
+fn schedule_in(view: &View, id: &JobId, job: &JobSpec) -> Option<(FoundJob, usize)> {
+    let registered = view.state.jobs().get(id).filter(|one| *one.owner == *job.owner)?;
     let position = registered.position(&job.source.as_ref()?.schedule)?;
-    Some((FoundJob::current(&id, registered), position))
+    Some((FoundJob::current(id, registered), position))
 }
 
 impl Ticks<'_> {

@@ -1,6 +1,6 @@
 //! Which day and period a run gets that no tick has started, and when it is refused.
 
-use super::periods::{job, loaded};
+use super::periods::{job, loaded, until_states};
 use super::{apply, done, line, read, refused, set_secret, write};
 use crate::node::{Home, until};
 
@@ -68,6 +68,22 @@ fn neither_a_file_nor_a_rerun_rewrites_an_awaited_day_outside_of_its_tick() {
     done(line(&node, "run --file load.yaml --name trial"));
     done(line(&node, "run --name load -- true"));
     done(line(&node, "rerun 1 --latest --param day=2026-03-02"));
+}
+
+#[test]
+fn the_child_of_an_awaited_tick_is_repeated_only_with_that_tick() {
+    let node = Home::new().up();
+    let load = job("load", "0 1 * * *", "", "yesterday", "windlass run -- true");
+    apply(&node, &load.replace("{script:", "{children: true, script:"));
+    done(line(&node, "schedule backfill load --period 2026-03-02"));
+    until_states(&node, "load", "succeeded");
+    done(line(&node, "rerun 2 --wait"));
+
+    apply(&node, &job("report", "0 2 * * *", "wait_for: [load]", "yesterday", "true"));
+    for child_or_its_rerun in ["rerun 2", "rerun 3"] {
+        refused(line(&node, child_or_its_rerun), "`windlass rerun 1` repeats the tick");
+    }
+    done(line(&node, "rerun 1 --wait"));
 }
 
 #[test]
