@@ -15,6 +15,7 @@ pub mod error;
 pub mod failed_start;
 pub mod history_writer;
 pub mod info;
+pub mod known_uids;
 pub mod lock;
 pub mod memory;
 pub mod metrics;

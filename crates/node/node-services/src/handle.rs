@@ -165,6 +165,7 @@ impl Handle {
             state: &self.state,
             committer: &self.committer,
             directory: &self.parts.directory,
+            known_uids: &self.parts.known_uids,
             history: &self.parts.stores.history,
             node: self.info.node,
             secrets: &self.parts.stores.secrets,

@@ -8,6 +8,7 @@ use journal::Group;
 use node_base::age_clock::AgeClock;
 use node_base::disk::Disk;
 use node_base::history_writer::HistoryWriter;
+use node_base::known_uids::KnownUids;
 use node_base::metrics::Metrics;
 use node_base::secrets::Secrets;
 use node_base::stopping::StopReason;
@@ -45,6 +46,7 @@ pub struct Parts {
     pub token_uses: Arc<TokenUses>,
     /// The users of this machine, with the names of their groups.
     pub directory: users::Directory,
+    pub known_uids: KnownUids,
     pub provider: crate::access::ProviderCache,
     /// The number of attempts that run on this node, as counted by the worker part.
     pub running: Arc<AtomicU64>,

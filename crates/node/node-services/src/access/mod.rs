@@ -11,6 +11,7 @@ mod work;
 use std::sync::Arc;
 
 use model::{Cause, Hinted, NodeId, Refused};
+use node_base::known_uids::KnownUids;
 use node_base::secrets::Secrets;
 use node_cluster::commit::{Committer, check_lengths};
 use node_cluster::read::StateReader;
@@ -31,6 +32,7 @@ pub struct Access<'a> {
     pub(crate) state: &'a StateReader,
     pub(crate) committer: &'a Committer,
     pub(crate) directory: &'a Directory,
+    pub(crate) known_uids: &'a KnownUids,
     pub(crate) history: &'a HistoryReader,
     pub(crate) node: NodeId,
     pub(crate) secrets: &'a Secrets,

@@ -1,18 +1,22 @@
 //! Unix users as people: who they are by this machine's directory, at a call and while they have registered jobs.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use model::{Hinted, NodeId, Refused};
 use proto::record::Person;
 use users::{Error, Key, Lookup};
 
+use super::reused_names::personal_owner;
 use super::{Access, Admitted, user_id};
 
 /// How often the authors of registered jobs are looked up. The directory's own memory comes on top.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// The pause between two of them, which spares the directory.
 const CHECK_PAUSE: Duration = Duration::from_millis(200);
+/// How many uids are noted between two rounds of the authors.
+const NOTED_PER_ROUND_MAX: usize = 20;
 
 impl Access<'_> {
     /// The user with this id on this machine, if a rule admits her.
@@ -20,7 +24,7 @@ impl Access<'_> {
         let key = Key::Uid(uid);
         let lookup = self.directory.find(&Key::Uid(uid)).await;
         let name = name_of(self.directory, &key, &lookup)?;
-        self.admit(&name, &lookup).await
+        self.admit(&name, &key, &lookup).await
     }
 
     /// The user with this name, if a rule admits her. `through` is the worker that vouches for her.
@@ -30,7 +34,9 @@ impl Access<'_> {
         through: Option<NodeId>,
     ) -> Result<Admitted, Refused> {
         through.iter().try_for_each(|node| self.require_vouching(*node))?;
-        self.admit(name, &self.directory.find(&Key::Name(name.to_owned())).await).await
+        let key = Key::Name(name.to_owned());
+        let lookup = self.directory.find(&key).await;
+        self.admit(name, &key, &lookup).await
     }
 
     /// Denies a worker whose word about its users does not count.
@@ -51,13 +57,18 @@ impl Access<'_> {
     }
 
     /// While the directory is unreachable, what it said last counts.
-    async fn admit(&self, name: &str, lookup: &Lookup) -> Result<Admitted, Refused> {
+    async fn admit(&self, name: &str, key: &Key, lookup: &Lookup) -> Result<Admitted, Refused> {
         let id = user_id(name);
         match &lookup.user {
             Ok(user) => {
                 let person = self.unix_person(&user.name, lookup);
                 let id = person.id.clone();
+                // Recording a later account would resume the schedules of the former one, so that comes last.
+                let was_known = self.check_uid_if_known(&id, lookup).await?;
                 self.record(person).await?;
+                if !was_known {
+                    self.check_uid_if_known(&id, lookup).await?;
+                }
                 self.admitted(&id)
             }
             Err(Error::Unknown) => Err(Refused::Forbidden(Hinted::new(
@@ -67,10 +78,23 @@ impl Access<'_> {
             Err(Error::Away(_))
                 if self.state.applied_view().state.access().person(&id).is_some() =>
             {
+                if let Some(user) = self.directory.last_known(key) {
+                    let is_system = user.is_system();
+                    let last = Lookup { user: Ok(user), is_system, at_ms: 0 };
+                    self.check_uid_if_known(&id, &last).await?;
+                }
                 self.admitted(&id)
             }
             Err(away) => Err(unavailable(away)),
         }
+    }
+
+    /// Returns whether the cluster knows the person with this id.
+    async fn check_uid_if_known(&self, id: &str, lookup: &Lookup) -> Result<bool, Refused> {
+        let known = self.state.applied_view().state.access().person(id).cloned();
+        let Some(known) = known else { return Ok(false) };
+        self.check_uid(&self.as_found(&known, lookup), lookup).await?;
+        Ok(true)
     }
 
     pub(super) fn unix_person(&self, name: &str, lookup: &Lookup) -> Person {
@@ -106,6 +130,7 @@ impl Access<'_> {
     /// and changes that it has seen itself.
     pub async fn watch_authors(&self) {
         let mut earlier = BTreeMap::new();
+        let mut tried = BTreeMap::new();
         loop {
             tokio::time::sleep(CHECK_INTERVAL).await;
             let authors = query::people::authors(&self.state.applied_view().state);
@@ -113,10 +138,19 @@ impl Access<'_> {
             for (id, known) in authors {
                 let name = if known.issuer.is_empty() { &known.name } else { &known.user };
                 tokio::time::sleep(CHECK_PAUSE).await;
-                let lookup = self.directory.find(&Key::Name(name.clone())).await;
+                let mut lookup = self.directory.find(&Key::Name(name.clone())).await;
                 if name.is_empty() || matches!(lookup.user, Err(Error::Away(_))) {
                     continue;
                 }
+                if known.issuer.is_empty() {
+                    match self.check_uid_if_known(&id, &lookup).await {
+                        Ok(_) => {}
+                        // The author has left. Her jobs would hand her secrets to the later account.
+                        Err(Refused::Forbidden(_)) => lookup.user = Err(Error::Unknown),
+                        Err(_) => continue,
+                    }
+                }
+
                 let has_changed = earlier.get(&id).is_some_and(|before| *before != lookup.user);
                 let is_own = known.seen_by == self.node.to_bytes();
                 if !(has_changed || is_own)
@@ -125,7 +159,43 @@ impl Access<'_> {
                     earlier.insert(id, lookup.user);
                 }
             }
+            self.note_uids(&mut tried).await;
         }
+    }
+
+    /// Notes the uids of some who have called only other nodes, or not since a rule has named their owner.
+    ///
+    /// `tried` has the time of that rule for each who was looked up, so that an absent user is asked for only once.
+    async fn note_uids(&self, tried: &mut BTreeMap<String, u64>) {
+        for (person, rule_ms) in self.people_to_note(tried) {
+            tokio::time::sleep(CHECK_PAUSE).await;
+            let lookup = self.directory.find(&Key::Name(person.name.clone())).await;
+            if matches!(lookup.user, Err(Error::Away(_))) {
+                break;
+            }
+            let checked = self.check_uid_if_known(&person.id, &lookup).await;
+            if matches!(checked, Ok(_) | Err(Refused::Forbidden(_))) && lookup.at_ms >= rule_ms {
+                tried.insert(person.id.clone(), rule_ms);
+            }
+        }
+        self.save_uids();
+    }
+
+    fn people_to_note(&self, tried: &BTreeMap<String, u64>) -> Vec<(Arc<Person>, u64)> {
+        let view = self.state.applied_view();
+        let mut due = Vec::new();
+        for person in view.state.access().people().filter(|person| person.issuer.is_empty()) {
+            let (owner, rule_ms) = personal_owner(&view.state, person);
+            if tried.get(&person.id) != Some(&rule_ms)
+                && !self.known_uids.is_current(&person.name, owner, rule_ms)
+            {
+                due.push((Arc::clone(person), rule_ms));
+            }
+            if due.len() == NOTED_PER_ROUND_MAX {
+                break;
+            }
+        }
+        due
     }
 }
 

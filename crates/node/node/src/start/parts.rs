@@ -14,6 +14,7 @@ use node_base::clock::Clock;
 use node_base::disk::Disk;
 use node_base::error::StartError;
 use node_base::history_writer::{HistoryWriter, WriterThread};
+use node_base::known_uids::KnownUids;
 use node_base::metrics::Metrics;
 use node_base::secrets::Secrets;
 use node_base::stopping::StopReason;
@@ -143,6 +144,7 @@ pub(super) fn build_parts(
         token_uses: TokenUses::open(data_dir),
         provider: Default::default(),
         directory: users::Directory::with_group_names(),
+        known_uids: KnownUids::open(data_dir),
         running: Arc::default(),
         down: watch::Sender::new(false),
         stopped,

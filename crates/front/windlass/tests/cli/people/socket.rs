@@ -1,6 +1,7 @@
 //! Unix users who call without a token, by the rules of an admin.
 
 use std::os::unix::net::UnixListener;
+use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
 
 use serde_json::json;
@@ -353,6 +354,38 @@ fn a_denial_stays_while_another_account_could_get_what_she_has_left() {
     refused(by_admin("access rm user:left"), "`windlass purge --owner left`");
     lab.admin("purge --owner left --yes");
     lab.admin("access rm user:left");
+}
+
+#[test]
+fn a_later_account_of_a_name_gets_nothing_until_an_admin_decides() {
+    let lab = Lab::admitting_its_group();
+    done(lab.by("ann", "whoami", ""));
+    lab.apply("bob", "backup");
+    lab.admin("down");
+    for (name, uid) in [("ann", 5051), ("bob", 5052)] {
+        lab.site.change(&format!(
+            "dn: uid={name},dc=lab\nchangetype: modify\nreplace: uidNumber\nuidNumber: {uid}\n"
+        ));
+    }
+    let Lab { node, site } = lab;
+    let lab = Lab { node: up_in(node.into_home(), &site), site };
+    let whoami = |name: &str, uid: u32| {
+        CommandOutput(lab.command(name, "whoami --json", "").uid(uid).output().unwrap())
+    };
+
+    // The former `ann` has left nothing.
+    assert_eq!(whoami("ann", 5051).json()["owner"], "ann");
+    testkit::until("the schedule pauses", || pause_of(&lab.node, "backup").is_some());
+    let hint = "`windlass access allow user:bob --role submitter --owner bob`";
+    refused(whoami("bob", 5052), hint);
+
+    for owner in ["bob2", "bob"] {
+        assert!(pause_of(&lab.node, "backup").is_some());
+        lab.admin(&format!("access allow user:bob --role submitter --owner {owner}"));
+        testkit::until("he is admitted", || whoami("bob", 5052).0.status.success());
+        assert_eq!(whoami("bob", 5052).json()["owner"], owner);
+    }
+    testkit::until("the schedule resumes", || pause_of(&lab.node, "backup").is_none());
 }
 
 #[test]
