@@ -1,6 +1,6 @@
 //! Reads files from a disk into a tree: those to upload, or the artifacts of an attempt.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, hash_map};
 use std::ffi::OsStr;
 use std::fs::File;
 use std::os::fd::{AsFd, OwnedFd};
@@ -155,14 +155,13 @@ impl Scan {
         }
 
         let targets = if is_final && excess.is_none() {
-            top.lost_targets(&found, stamps)
+            top.lost_targets(&found, stamps)?
         } else {
             Targets::new()
         };
         let mut copied = Found::new();
         for target in targets.values() {
-            let path = String::from_utf8_lossy(target).into_owned();
-            top.find(&Wanted { path, pattern: None }, &mut copied)?;
+            top.find(&Wanted::exactly(target), &mut copied)?;
         }
         copied.retain(|path, _| !found.contains_key(path));
         found.extend(copied.clone());
@@ -294,11 +293,13 @@ impl Scan {
     }
 }
 
+/// Python writes these beside each module that it imports.
+fn is_cache(path: &[u8]) -> bool {
+    path.split(|byte| *byte == b'/').any(|name| name == b"__pycache__")
+}
+
 /// Adds the changes that are within the limits, small files first. Returns what remains, for people.
 fn add_changes(mut changes: Vec<Change>, found: &mut Found) -> Option<String> {
-    // Python writes these beside each module that it imports.
-    let is_cache =
-        |path: &[u8]| path.split(|byte| *byte == b'/').any(|name| name == b"__pycache__");
     changes.retain(|change| !found.contains_key(&change.path) && !is_cache(&change.path));
     changes.sort_by(|a, b| (a.bytes, &a.path).cmp(&(b.bytes, &b.path)));
 
@@ -366,6 +367,10 @@ impl Wanted {
         let path = model::job::normal_path(text)
             .ok_or_else(|| Error::invalid(text.as_bytes(), "leaves the directory"))?;
         Ok(Wanted { pattern: pattern(&path)?, path })
+    }
+
+    fn exactly(path: &[u8]) -> Wanted {
+        Wanted { path: String::from_utf8_lossy(path).into_owned(), pattern: None }
     }
 
     /// The path at or below which all its matches are.
@@ -481,8 +486,8 @@ impl Top {
         }
     }
 
-    /// What the links among `found` lead to, unless they get there by what is found too, or is as in `stamps`.
-    fn lost_targets(&self, found: &Found, stamps: &Stamps) -> Targets {
+    /// What the links among `found` lead to, unless all on the way and all in it is found too, or is as in `stamps`.
+    fn lost_targets(&self, found: &Found, stamps: &Stamps) -> Result<Targets, Error> {
         let read = |path: &[u8]| match self.link(path) {
             Ok(Entry::Link(text)) => Some(text),
             _ => None,
@@ -492,19 +497,28 @@ impl Top {
         };
 
         let mut targets = Targets::new();
+        // Many links may lead to one large directory.
+        let mut has_lost: HashMap<Vec<u8>, bool> = HashMap::new();
         for (link, _) in found.iter().filter(|(_, kind)| **kind == FileType::Symlink) {
             let Some((way, target)) = links::resolve(link, read) else { continue };
             let is_above = target.is_empty() || link.starts_with(&[&target[..], b"/"].concat());
             let has_content =
                 matches!(self.kind(&target), Ok(Some(FileType::RegularFile | FileType::Directory)));
-            if has_content
-                && !is_above
-                && (is_lost(&target) || way.iter().any(|step| is_lost(step)))
-            {
+            if !has_content || is_above {
+                continue;
+            }
+
+            if let hash_map::Entry::Vacant(unknown) = has_lost.entry(target.clone()) {
+                let mut within = Found::new();
+                self.find(&Wanted::exactly(&target), &mut within)?;
+                let is_any_lost = within.keys().any(|path| !is_cache(path) && is_lost(path));
+                unknown.insert(is_any_lost || is_lost(&target));
+            }
+            if has_lost[&target] || way.iter().any(|step| is_lost(step)) {
                 targets.insert(link.clone(), target);
             }
         }
-        targets
+        Ok(targets)
     }
 
     /// Adds everything that a path or a pattern names, with what lies below it.

@@ -495,3 +495,28 @@ fn too_many_changes_keep_the_small_files_and_name_the_largest() {
     assert_eq!((kept, found.missing), (vec![&b"metrics"[..]], None));
     assert!(found.excess.unwrap().starts_with("`model` could not be kept"));
 }
+
+#[test]
+fn a_link_to_an_uploaded_directory_becomes_a_copy_if_a_change_in_it_would_be_lost() {
+    for (written, wanted, is_copy) in [
+        ("out/latest/new", "out", true),
+        ("out/latest/deep/old", "out", true),
+        ("out/latest/new", "out data/new", false),
+        ("out/latest/new", "@changed", false),
+        ("out/latest/__pycache__/new", "out", false),
+        ("data2", "out", false),
+    ] {
+        let work = dir(&[("data/deep/old", "old"), ("data/__pycache__/old", "old")]);
+        let stamps = files::Stamps::take(work.path()).unwrap();
+        fs::create_dir(work.path().join("out")).unwrap();
+        symlink("../data", work.path().join("out/latest")).unwrap();
+        fs::write(work.path().join(written), "made").unwrap();
+
+        let wanted = Vec::from_iter(wanted.split(' ').map(str::to_owned));
+        let found = Scan::final_artifacts(work.path(), &wanted, &stamps, None).unwrap();
+        let tree = &found.scan.stored.tree;
+        let is_kept = matches!(tree.get(written.as_bytes()), Some(Entry::File { bytes: 4, .. }));
+        let is_link = matches!(tree.get(b"out/latest"), Some(Entry::Link(_)));
+        assert_eq!((is_kept, is_link), (is_copy, !is_copy), "{written} with {wanted:?}");
+    }
+}
