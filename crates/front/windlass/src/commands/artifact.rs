@@ -131,8 +131,10 @@ async fn get(
     let listed = elements.len();
     let latest_placed_ms = elements.iter().map(|element| element.placed_ms).max().unwrap_or(0);
     let to = to.unwrap_or(Path::new("."));
-    let has_several_tasks = elements.iter().any(|element| element.task != elements[0].task);
-    let has_several = elements.len() > 1;
+    // The layout must be the same when more elements have finished. A job that this version cannot read has only the list.
+    let has_several_tasks = download.has_several_tasks(client::check_id(id)?)
+        || elements.iter().any(|element| element.task != elements[0].task);
+    let has_several = download.has_several_elements();
     let mut left_out = Vec::new();
     if let Some(unsuccessful) = unsuccessful {
         elements.retain(|element| !element.is_unsuccessful);

@@ -11,7 +11,7 @@ use client::Client;
 use files::{Entry, Error, FileVersion, Tree};
 use model::job::normal_path;
 use model::job::sweep::{Values, is_pattern};
-use model::{ItemsKind, JobSpec, Sweep, TaskFiles, TaskSpec, Upload};
+use model::{ItemsKind, JobId, JobSpec, Selector, Sweep, TaskFiles, TaskSpec, Upload};
 use proto::api::{ElementArtifacts, GetRunResponse, RunSummary};
 
 use super::edits::Edits;
@@ -26,6 +26,8 @@ use crate::show::out;
 pub(crate) struct Download {
     run: RunSummary,
     is_rerun: bool,
+    /// How many elements the id selects, in any state.
+    selected: u64,
     destination: Destination,
     sweep: Sweep,
     /// The tasks that have artifacts, by name.
@@ -55,6 +57,7 @@ impl Download {
         let tasks = job.tasks.into_iter().filter(|task| !task.files.artifacts.is_empty());
         Download {
             is_rerun: run.rerun_of != 0,
+            selected: run.elements_total,
             run: summary,
             destination,
             sweep,
@@ -133,6 +136,18 @@ impl Download {
             top.push(index.to_string());
         }
         top
+    }
+
+    /// Whether the id selects more than one element, whether or not they have left anything.
+    pub(crate) fn has_several_elements(&self) -> bool {
+        self.selected > 1
+    }
+
+    /// Whether the id selects elements of more than one task that names artifacts.
+    pub(crate) fn has_several_tasks(&self, id: Selector) -> bool {
+        let id = id.read_for(&JobId::new(&self.run.namespace, &self.run.name));
+        let is_selected = |task: &&TaskSpec| !task.ordinals(id.indices.as_ref()).is_empty();
+        id.task.is_none() && self.tasks.values().filter(is_selected).count() > 1
     }
 
     /// Whether a `--get` has a `=HERE`.

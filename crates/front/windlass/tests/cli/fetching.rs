@@ -383,3 +383,26 @@ fn a_new_name_does_not_depend_on_the_cache() {
     assert!(got.status.success());
     assert_eq!(read(&node, "v2"), "new");
 }
+
+#[test]
+fn the_layout_does_not_depend_on_what_has_finished() {
+    let node = Home::new().up();
+    let job = "tasks:
+- {name: make, array: 1-2, script: printf made > m, artifacts: [m]}
+- {name: ask, approval: true}
+- {name: sum, needs: [ask], script: touch m, artifacts: [m]}";
+    write(&node, "job.yaml", job);
+    done(line(&node, "run -d --file job.yaml"));
+    done(line(&node, "wait 1/make"));
+    let script = "printf made > m; while test $WINDLASS_INDEX = 2; do sleep 1; done";
+    done(sh(&node, "-d --array 1-2 --parallel 1 --get m", script));
+    done(line(&node, "wait 2/main[1]"));
+
+    for (at, (id, path)) in
+        [("1", "make/1/m"), ("1/make", "1/m"), ("2", "1/m"), ("2[1]", "m")].into_iter().enumerate()
+    {
+        done(line(&node, &format!("artifact get {id} --succeeded --to got{at}")));
+        assert_eq!(read(&node, &format!("got{at}/{path}")), "made", "{id}");
+    }
+    done(line(&node, "cancel 2"));
+}
