@@ -17,7 +17,7 @@ use proto::api::{ElementArtifacts, GetRunResponse, RunSummary};
 use super::edits::Edits;
 use super::get::{Get, Layout};
 use super::leftovers::Leftovers;
-use super::origins::{OfOtherRuns, Origins};
+use super::origins::{Maker, OfOtherRuns, Origins};
 use super::{Destination, InPlace, get_run, record};
 use crate::failure::Failure;
 use crate::show::out;
@@ -371,7 +371,8 @@ impl Download {
             tree = self.in_place.claim(&element.id, dir, tree)?;
         }
         let tree = self.edits().spare(element, dir, tree)?;
-        self.leftovers().note_brought(dir, &tree, !element.is_unsuccessful);
+        let maker = Maker { has_succeeded: !element.is_unsuccessful, index: element.index };
+        self.leftovers().note_brought(dir, &tree, maker);
         Ok(tree)
     }
 

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use files::{Entry, Tree};
 
-use super::origins::Origins;
+use super::origins::{Maker, Origins};
 use crate::failure::Failure;
 use crate::show::out;
 
@@ -97,8 +97,8 @@ impl Leftovers {
     }
 
     /// Notes that `tree` is written to `dir`.
-    pub(super) fn note_brought(&mut self, dir: &Path, tree: &Tree, has_succeeded: bool) {
-        self.origins.note_brought(dir, tree, has_succeeded);
+    pub(super) fn note_brought(&mut self, dir: &Path, tree: &Tree, maker: Maker) {
+        self.origins.note_brought(dir, tree, maker);
     }
 
     /// Notes that the `tree` of an element goes to `dir`, which may be named after the index.
@@ -152,6 +152,7 @@ impl Leftovers {
 
     /// Notes the numbered directories that belong to none of so many elements.
     fn find_larger_sweeps(&mut self, elements: u64) {
+        let replaced = self.origins.replaced_runs();
         for (parent, sweep) in &self.sweeps {
             // After a download of some elements, the other directories may well be of this run.
             if sweep.indices.len() as u64 != elements {
@@ -159,9 +160,18 @@ impl Leftovers {
             }
             for entry in fs::read_dir(parent).into_iter().flatten().flatten() {
                 let index = entry.file_name().to_str().and_then(|name| name.parse::<u32>().ok());
-                let is_other = index.is_some_and(|index| !sweep.indices.contains(&index));
-                if is_other && sweep.samples.iter().any(|name| entry.path().join(name).exists()) {
-                    self.paths.insert(entry.path(), sweep.starts_anew());
+                let Some(index) = index.filter(|index| !sweep.indices.contains(index)) else {
+                    continue;
+                };
+
+                let dir = entry.path();
+                let is_alike = sweep.samples.iter().any(|name| dir.join(name).exists());
+                // Files with other names may be those of another stage, unless this run replaces theirs.
+                let runs = self.origins.runs_in(&dir, index);
+                if is_alike || !runs.is_disjoint(&replaced) {
+                    self.paths.insert(dir, sweep.starts_anew());
+                } else if !runs.is_empty() {
+                    self.paths.entry(dir).or_default();
                 }
             }
         }

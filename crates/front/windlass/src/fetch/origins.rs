@@ -27,8 +27,8 @@ pub(super) struct Origins {
     directory: PathBuf,
     run: Run,
     earlier: BTreeMap<String, Origin>,
-    /// Those of this download, each with whether its element has succeeded.
-    brought: BTreeMap<String, bool>,
+    /// Those of this download.
+    brought: BTreeMap<String, Maker>,
     comparisons_left: usize,
 }
 
@@ -48,15 +48,24 @@ impl OfOtherRuns {
 
 /// The time of submission tells the runs of different clusters apart.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-struct Run {
+pub(super) struct Run {
     submitted_ms: u64,
     number: u64,
+}
+
+/// The element that has left a file.
+#[derive(Clone, Copy)]
+pub(super) struct Maker {
+    pub(super) has_succeeded: bool,
+    pub(super) index: Option<u32>,
 }
 
 #[derive(Clone, Copy, Serialize, Deserialize)]
 struct Origin {
     run: Run,
     has_succeeded: bool,
+    /// That of its element, by which its numbered directory differs from one that the user has named `2024`.
+    index: Option<u32>,
     stamp: Stamp,
 }
 
@@ -143,6 +152,26 @@ impl Origins {
         OfOtherRuns { directory: self.directory.clone(), paths }
     }
 
+    /// The other runs of which an element with this index has files in `dir`, as they were fetched.
+    pub(super) fn runs_in(&self, dir: &Path, index: u32) -> BTreeSet<Run> {
+        let Some(top) = self.key(dir) else { return BTreeSet::new() };
+        let start = format!("{top}/");
+        let within =
+            self.earlier.range(start.clone()..).take_while(|(key, _)| key.starts_with(&start));
+        let others = within.filter(|(key, origin)| {
+            origin.index == Some(index)
+                && origin.run != self.run
+                && Stamp::of(key) == Some(origin.stamp)
+        });
+        others.map(|(_, origin)| origin.run).collect()
+    }
+
+    /// The runs whose files this download replaces.
+    pub(super) fn replaced_runs(&self) -> BTreeSet<Run> {
+        let replaced = self.brought.keys().filter_map(|key| self.earlier.get(key));
+        replaced.map(|origin| origin.run).collect()
+    }
+
     /// Whether a file is as an earlier download has left it.
     pub(super) fn was_fetched(&self, path: &Path) -> bool {
         let Some(key) = self.key(path) else { return false };
@@ -166,10 +195,10 @@ impl Origins {
     }
 
     /// Notes that this download writes `tree` to `dir`.
-    pub(super) fn note_brought(&mut self, dir: &Path, tree: &Tree, has_succeeded: bool) {
+    pub(super) fn note_brought(&mut self, dir: &Path, tree: &Tree, maker: Maker) {
         for (path, _) in tree.entries().filter(|(_, entry)| **entry != Entry::Dir) {
             if let Some(key) = self.key(&dir.join(OsStr::from_bytes(path))) {
-                self.brought.insert(key, has_succeeded);
+                self.brought.insert(key, maker);
             }
         }
     }
@@ -187,13 +216,13 @@ impl Origins {
 
         // Another download may have ended meanwhile.
         let mut all = Origins::recorded(&self.directory);
-        for (key, has_succeeded) in &self.brought {
+        for (key, &Maker { has_succeeded, index }) in &self.brought {
             let Some(stamp) = Stamp::of(key) else { continue };
             let run = match self.earlier.get(key) {
                 Some(origin) if is_mixed => origin.run,
                 _ => self.run,
             };
-            all.insert(key.clone(), Origin { run, has_succeeded: *has_succeeded, stamp });
+            all.insert(key.clone(), Origin { run, has_succeeded, index, stamp });
         }
 
         let mut latest = Vec::from_iter(all);

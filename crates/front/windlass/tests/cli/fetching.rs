@@ -195,6 +195,26 @@ fn a_smaller_sweep_fails_the_download_whatever_it_adds() {
 }
 
 #[test]
+fn a_larger_sweep_is_noticed_by_files_with_other_names() {
+    let node = Home::new().up();
+    let script = "touch $WINDLASS_INDEX.csv";
+    done(sh(&node, "--array 1-3 --get *.csv", script));
+    done(line(&node, "artifact get 1[3] --to 2024"));
+    // Another stage replaces only its own files.
+    for _ in 0..2 {
+        done(sh(&node, "--array 1-2 --get plot", "touch plot"));
+    }
+
+    let smaller = sh(&node, "--array 1-2 --get *.csv", script);
+    assert!(!smaller.to_string().contains("`2024`"), "{smaller}");
+    refused(smaller, "not from `4`: `3`");
+    refused(line(&node, "artifact get 4"), "not from `4`: `3`");
+
+    std::fs::remove_dir_all(node.home().path().join("3")).unwrap();
+    done(line(&node, "artifact get 4"));
+}
+
+#[test]
 fn chosen_elements_of_an_array_may_be_repeated() {
     let node = Home::new().up();
     for indices in ["1-4", "1", "1,4", "1-3:2", "2-3"] {
