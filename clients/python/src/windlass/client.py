@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Any, NoReturn
 
-from . import jobs, listing
+from . import jobs, listing, named_files
 from .run import Run
 from .target import StrPath, Target
 from .transport import Request, Transport
@@ -64,6 +64,8 @@ class Client:
         headers = {"content-type": "application/yaml", **_key(idempotency_key)}
         prepared = self._prepare(whole)
         jobs.pass_on_umask(prepared)
+        if not isinstance(job, Mapping) and not options.get("cwd"):
+            headers |= named_files.headers(prepared["tasks"][0])
         return self._submitted(self._transport.post("/runs", prepared, headers))
 
     def apply(self, job: Mapping[str, Any], *, owner: str | None = None) -> int:

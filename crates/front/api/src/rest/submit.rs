@@ -6,7 +6,9 @@ use axum::response::{IntoResponse, Response};
 use http::header::LOCATION;
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 use json::{Cancel, Cancellation, Job, Rerun, Submitted};
+use model::job::ExpectedFile;
 use proto::api;
+use serde::Deserialize;
 
 use super::job_file;
 use super::request::{self, Body, Id, is_yaml};
@@ -19,6 +21,16 @@ use crate::reply::problem::Problem;
 const KEY: HeaderName = HeaderName::from_static("idempotency-key");
 /// Marks a response that repeats an earlier one.
 const REPLAYED: HeaderName = HeaderName::from_static("idempotent-replayed");
+/// The files of which a node must not have a stale copy. They describe one submission, so they are no part of its job.
+const EXPECTED: HeaderName = HeaderName::from_static("windlass-expected-files");
+
+/// An [`ExpectedFile`] in that header.
+#[derive(Deserialize)]
+struct Expected {
+    path: String,
+    digest: u64,
+    since_ms: u64,
+}
 
 /// Submit a job
 ///
@@ -51,11 +63,24 @@ pub(super) async fn submit(
     if spec.origin.is_empty() {
         "rest".clone_into(&mut spec.origin);
     }
+    if let (Some(header), Some(task)) = (headers.get(EXPECTED), spec.tasks.first_mut()) {
+        task.process.expected_files = expected_files(header)?;
+    }
 
     match (rest.service.submit_spec(&caller, spec, &key(&headers)?).await, file) {
         (Err(refused), Some(text)) => Err(job_file::refusal(&text, refused)),
         (submitted, _) => Ok(created(&submitted?)),
     }
+}
+
+fn expected_files(header: &HeaderValue) -> Result<Vec<ExpectedFile>, Problem> {
+    let files: Vec<Expected> = serde_json::from_slice(header.as_bytes()).map_err(|_| {
+        let problem = "must be a JSON list of objects with `path`, `digest` and `since_ms`";
+        Problem::parameter("Windlass-Expected-Files", problem)
+    })?;
+    let file =
+        |Expected { path, digest, since_ms }: Expected| ExpectedFile { path, digest, since_ms };
+    Ok(files.into_iter().map(file).collect())
 }
 
 /// Repeat a run that has ended, or a part of it

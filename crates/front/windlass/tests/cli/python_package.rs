@@ -59,6 +59,11 @@ fn the_client_submits_and_follows_runs() {
 }
 
 #[test]
+fn the_client_keeps_commands_from_stale_copies() {
+    pytest("test_named_files.py");
+}
+
+#[test]
 fn the_client_lists_runs() {
     pytest("test_listing.py");
 }
