@@ -235,7 +235,7 @@ fn remove_secrets_without_value(
                     .to_owned()
             } else {
                 format!(
-                    "the values of secrets are never shown; store this one with `windlass secret set {name}`, and make `secrets` a list of such names, as in `secrets: [{name}]`"
+                    "the values of secrets are never shown; store this one with `windlass secret set NAME`, under a name that `windlass secret ls` does not list yet, and make `secrets` a list, as in `secrets: [{name}=NAME]`"
                 )
             };
             faults.add_with_hint(&format!("{at}.secrets.{name}"), "has no value", Some(hint));

@@ -77,7 +77,7 @@ fn faults_of_a_task() {
         ("placement: {headroom_percent: 5}", "3:33 tasks[0].placement.headroom_percent: is for"),
         ("locks: [a, a=2]", "3:14 tasks[0].locks[1]: `a` is listed twice"),
         ("secrets: [A, B=?]", "3:16 tasks[0].secrets: `?` is not the name of a secret"),
-        ("secrets: {A: null}", "3:13 tasks[0].secrets.A: has no value…`windlass secret set A`"),
+        ("secrets: {A: null}", "3:13 tasks[0].secrets.A: has no value…`secrets: [A=NAME]`"),
         ("needs: [a]", "3:11 tasks[0].needs: `a` is not a task of this job"),
         (
             "resources: {memory: 512}",
