@@ -19,9 +19,9 @@ pub(super) fn is_spool(directory: &Path) -> bool {
     SPOOLS.iter().any(|spool| directory.ends_with(spool))
 }
 
-/// The file in the identity of a crontab; `None` for the one that cron keeps for a user.
-pub(super) fn file_of(identity: &str) -> Option<&Path> {
-    identity.split_once(':').map(|(_, path)| Path::new(path))
+/// The file in the origin of a crontab; `None` if it was read by `crontab` or from stdin.
+pub(super) fn file_of(origin: &str) -> Option<&Path> {
+    origin.split_once(':').map(|(_, path)| Path::new(path))
 }
 
 /// A crontab as it was read.
@@ -48,12 +48,12 @@ impl Crontab {
         Ok(Crontab { file, name, text })
     }
 
-    /// The crontab with this identity, if it is still there and can be read.
-    pub(super) fn find(identity: &str) -> Option<Crontab> {
-        let files = match file_of(identity) {
+    /// The crontab with this origin, if it is still there and can be read.
+    pub(super) fn find(origin: &str) -> Option<Crontab> {
+        let files = match file_of(origin) {
             Some(file) => vec![file.to_owned()],
-            None if identity == users::User::own().name => return Crontab::read(None).ok(),
-            None => SPOOLS.map(|spool| Path::new("/var").join(spool).join(identity)).to_vec(),
+            None if origin == users::User::own().name => return Crontab::read(None).ok(),
+            None => SPOOLS.map(|spool| Path::new("/var").join(spool).join(origin)).to_vec(),
         };
         Crontab::read(Some(files.into_iter().find(|file| file.is_file())?)).ok()
     }
@@ -84,8 +84,13 @@ impl Crontab {
     /// What tells it from the other crontabs of its machine. `user` is the one who runs its lines,
     /// whose crontab may be read by `crontab`, from the spool or from stdin.
     pub(super) fn identity(&self, user: &str) -> String {
+        if self.spool_user().is_some() { user.to_owned() } else { self.origin(user) }
+    }
+
+    /// Where it was read: its user, and its file if it has one.
+    pub(super) fn origin(&self, user: &str) -> String {
         match &self.file {
-            Some(path) if path != Path::new("-") && self.spool_user().is_none() => {
+            Some(path) if path != Path::new("-") => {
                 // Links are not followed, since a deployment may point them to a new file each time.
                 let path = std::path::absolute(path).unwrap_or_else(|_| path.clone());
                 format!("{user}:{}", path.display())

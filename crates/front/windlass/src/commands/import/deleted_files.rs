@@ -15,10 +15,11 @@ pub(super) fn report(directory: &Path, node: &str, registered: &[JobSummary]) ->
     let directory = std::path::absolute(directory).unwrap_or_else(|_| directory.to_owned());
     let mut report = Report::default();
     for job in registered {
-        let Some(identity) = register::origin(job) else { continue };
-        let Some(file) = file_of(identity) else { continue };
+        let Some(origin) = register::origin(job) else { continue };
+        let Some(file) = file_of(origin) else { continue };
+        let Some(source) = Source::of_job(job, origin, node) else { continue };
         let is_deleted = file.parent() == Some(directory.as_path()) && !file.exists();
-        if !is_deleted || !Source::new(identity, node).expects_line_for(job, registered) {
+        if !is_deleted || !source.expects_line_for(job, registered) {
             continue;
         }
 

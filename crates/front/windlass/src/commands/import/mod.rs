@@ -363,6 +363,7 @@ impl CrontabArgs {
             Context { mail_domains, registered_names, ..common.context(Choices::default())? };
         let found = import::crontab(&crontab.text, is_system, self.cron(), &context);
         let identity = crontab.identity(&context.user.name);
+        let origin = crontab.origin(&context.user.name);
         let left_alone = common.left_alone(&crontab, &found, target).await?;
         let text = taken_over::without(&crontab.text, &left_alone);
         let read = |context: &Context<'_>| import::crontab(&text, is_system, self.cron(), context);
@@ -392,7 +393,7 @@ impl CrontabArgs {
             let refusals = others.refusals(&mut client, &report.import.jobs).await?;
             report.refuse_lines(refusals);
             source.assign(&client, &registered, &mut report, with_line, self.keep).await?;
-            report.origin = Some(identity);
+            report.origin = Some(origin);
         }
         if report.import.jobs.is_empty() {
             return Ok((report, Vec::new()));

@@ -72,12 +72,10 @@ impl OtherCrontabs<'_> {
 
     /// The name of the crontab that a job came from, if that is another one and still has the job's line.
     fn original(&self, job: &JobSummary) -> Option<String> {
-        let identity = register::origin(job)?;
-        if !Source::new(identity, self.node).has_name(&job.source) {
-            return None;
-        }
+        let origin = register::origin(job)?;
+        Source::of_job(job, origin, self.node)?;
 
-        let original = Crontab::find(identity)?;
+        let original = Crontab::find(origin)?;
         let has_line = import::taken_over_jobs(&original.text).any(|id| id == job.job);
         (has_line && !original.is_same_file(self.crontab)).then_some(original.name)
     }

@@ -19,7 +19,7 @@ use crate::user;
 /// The reasons of the versions that an import makes. Nothing else that is stored tells them from others.
 const REASON: &str = "import";
 const REASON_BEFORE_PAUSE: &str = "import, until it is paused";
-/// For a crontab, its identity follows: the source is a hash, from which its file cannot be found again.
+/// For a crontab, its origin follows: the source is a hash, from which its file cannot be found again.
 const REASON_BEFORE_ORIGIN: &str = "import of ";
 
 /// Registers the jobs of an import.
@@ -115,7 +115,7 @@ pub(super) async fn is_imported(client: &Client, id: &str) -> Result<bool, Failu
         || reason.starts_with(REASON_BEFORE_ORIGIN))
 }
 
-/// The identity of the crontab whose import has made the current version of a job.
+/// The origin of the crontab whose import has made the current version of a job.
 pub(super) fn origin(job: &JobSummary) -> Option<&str> {
     job.version.as_ref()?.because.as_ref()?.reason.strip_prefix(REASON_BEFORE_ORIGIN)
 }

@@ -16,7 +16,7 @@ pub(super) struct Report {
     pub(super) import: Import,
     /// The source that its jobs are registered with.
     pub(super) source: Option<String>,
-    /// The identity of the crontab, which the versions of its jobs record.
+    /// The origin of the crontab, which the versions of its jobs record.
     pub(super) origin: Option<String>,
     files: Vec<String>,
     /// For each job, the position of its file.

@@ -31,6 +31,14 @@ impl Source {
         Source { first_name: format!("{PREFIX}{}", hex::encode(&hash[..6])) }
     }
 
+    /// The source of a job, if it was imported for this node from the crontab with this origin.
+    pub(super) fn of_job(job: &JobSummary, origin: &str, node: &str) -> Option<Source> {
+        // The identity of a file in cron's spool is its user alone.
+        let user = origin.split_once(':').map_or(origin, |(user, _)| user);
+        let sources = [origin, user].map(|identity| Source::new(identity, node));
+        sources.into_iter().find(|source| source.has_name(&job.source))
+    }
+
     /// Whether this is the name of the source of any crontab.
     pub(super) fn is_of_crontab(name: &str) -> bool {
         name.starts_with(PREFIX)

@@ -370,6 +370,9 @@ fn a_directory_is_read_as_cron_reads_it_and_its_jobs_are_removed_together() {
     assert_eq!(all.len(), 3);
     refused(node.windlass(&["job", "rm", &all[0], "missing", &all[1]]), "remove `missing`");
     assert_eq!(names(&node), all[2..]);
+
+    std::fs::remove_file(node.home().path().join("spool/cron/crontabs").join(&user)).unwrap();
+    refused(import("spool/cron/crontabs", "--take-over"), &format!("`windlass job rm {}`", all[2]));
 }
 
 #[test]
