@@ -125,7 +125,15 @@ impl Service {
         let ListRunsRequest { all, limit, before, filter, name_as_id } = request;
         caller.require_role(Role::Viewer, "list runs")?;
         let parse = if name_as_id { filter::runs_of_one_namespace } else { filter::runs };
-        let filter = parse(filter.unwrap_or_default())?;
+        let mut filter = parse(filter.unwrap_or_default())?;
+        // Even the end of a page would tell which labels the runs of others have.
+        if !filter.labels.is_empty() && caller.narrowing.hides_any() {
+            if filter.owner.as_ref().is_some_and(|owner| *owner != caller.owner) {
+                return Ok(ListRunsResponse::default());
+            }
+            filter.owner = Some(caller.owner.clone());
+        }
+
         let page = self.handle.runs().list(&filter, all, before, page_limit(limit)).await?;
         let mut runs = caller.listed(page.runs);
         if name_as_id
@@ -142,7 +150,7 @@ impl Service {
                 .await?;
         }
 
-        // It would tell which labels they have.
+        // A token for some jobs does not see all that its owner has.
         runs.retain(|run| filter.labels.is_empty() || !run.details_hidden);
         Ok(ListRunsResponse {
             runs,

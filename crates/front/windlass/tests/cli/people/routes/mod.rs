@@ -154,6 +154,25 @@ fn each_caller_gets_what_the_table_says_and_no_marker() {
     );
 }
 
+#[test]
+fn the_end_of_a_page_confirms_no_guess_of_a_label() {
+    let node = Home::new().up();
+    let [bob, ann] =
+        ["bob", "ann"].map(|name| token(&node, name, "--role submitter --run-as @node"));
+    for _ in 0..2 {
+        done(with(&node, "bob", "run -d --hold --label team=right", "true"));
+    }
+
+    let page = |token: &str, query: String| {
+        testkit::text(&call::rest(node.api(), token, "GET /v1/runs", &query).bytes)
+    };
+    for owner in ["", "&owner=bob"] {
+        let guess = |token, value| page(token, format!("limit=1&label=team={value}{owner}"));
+        assert_eq!(guess(&ann, "right"), guess(&ann, "wrong"));
+        assert_ne!(guess(&bob, "right"), guess(&bob, "wrong"));
+    }
+}
+
 fn fill(route: &str, run: &str) -> String {
     let names = [
         ("{id}", run),
