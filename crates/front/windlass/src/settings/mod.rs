@@ -52,7 +52,8 @@ pub(crate) trait OnDemand: CommandFactory + FromArgMatches {
 
 /// Parses the command line with settings applied. `not_parsed` gets usage errors, and requests for help.
 ///
-/// At first only the commands are defined that the words or the files may name. If anything is unknown then, all are.
+/// At first only the commands are defined that the words, the files or the variables may name. If anything is unknown
+/// then, all are.
 pub(crate) fn command_line<C: OnDemand>(
     words: &[OsString],
     not_parsed: impl FnOnce(clap::Error) -> Failure,
@@ -166,7 +167,11 @@ fn parse<C: OnDemand>(mut line: Command, words: &[OsString], files: &OnceCell<Fi
             if WITHOUT_HOME.contains(&&*named.command) { Files::available } else { Files::all };
         let files = &files.get_or_init(|| read(named.file.as_deref())).texts;
         let of_join = (named.command == tree::JOIN).then_some(tree::UP);
-        line = C::with(line, &Vec::from_iter(files.iter().flat_map(Text::words).chain(of_join)));
+        let of_variables = variables::commands(std::env::vars_os().map(|(name, _)| name));
+        let mut commands = Vec::from_iter(files.iter().flat_map(Text::words).chain(of_join));
+        commands.extend(of_variables.iter().map(String::as_str));
+        line = C::with(line, &commands);
+
         let tree = Tree::of(&line);
         let mut layers = Layers::of(&line, &tree, files);
         if named.command == tree::UP {

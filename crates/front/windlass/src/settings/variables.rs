@@ -23,6 +23,15 @@ fn known(tree: &Tree) -> Vec<&str> {
     settings.chain(NON_FLAGS).collect()
 }
 
+/// The first word of each of these variables that may be a setting, since it may name a command.
+pub(super) fn commands(names: impl Iterator<Item = OsString>) -> Vec<String> {
+    let names = names.filter_map(|name| name.into_string().ok());
+    names
+        .filter(|name| !RESERVED.contains(&name.as_str()))
+        .filter_map(|name| Some(name.strip_prefix(PREFIX)?.split_once('_')?.0.to_lowercase()))
+        .collect()
+}
+
 /// Those of these variables that have the prefix and no meaning.
 pub(super) fn unknown(tree: &Tree, names: impl Iterator<Item = OsString>) -> Vec<String> {
     let known = known(tree);
@@ -66,6 +75,12 @@ mod tests {
     fn faults(names: &[&str]) -> Vec<String> {
         let tree = Tree::of(&Cli::command());
         misspelt(&tree, &unknown(&tree, names.iter().map(OsString::from)))
+    }
+
+    #[test]
+    fn the_variable_of_a_setting_names_its_command() {
+        let names = ["WINDLASS_UP_DATA_DIR", "WINDLASS_NODE", "WINDLASS_NODE_NAME", "RUN_CPUS"];
+        assert_eq!(commands(names.iter().map(OsString::from)), ["up"]);
     }
 
     #[test]
