@@ -5,6 +5,7 @@ use super::{Cron, shell};
 use crate::context::{Context, User};
 
 /// A job as cron reads it.
+#[derive(Clone)]
 pub(super) struct Entry {
     pub(super) expression: String,
     /// The user that a line of a system crontab names.

@@ -7,6 +7,7 @@ mod advice;
 mod entry;
 mod mail;
 mod name;
+mod passwords;
 mod shell;
 mod times;
 mod variables;

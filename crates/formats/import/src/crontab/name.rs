@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use sha2::{Digest, Sha256};
 
 use super::entry::Entry;
+use super::passwords::without_passwords;
 use super::shell::{self, Command, base_name};
 use super::variables::without_secrets;
 use crate::context::Context;
@@ -58,18 +59,19 @@ pub(super) fn of(
     entry: &Entry,
     env: &BTreeMap<String, String>,
 ) -> String {
-    let name_with = |env: &BTreeMap<String, String>| {
+    let name_with = |entry: &Entry, env: &BTreeMap<String, String>| {
         compose(&context.prefix, entry, &fingerprint(user, zone, entry, env))
     };
-    let public = without_secrets(env);
-    if public != *env {
+    let public_entry = Entry { command: without_passwords(&entry.command), ..entry.clone() };
+    let public_env = without_secrets(env);
+    if public_env != *env || public_entry.command != entry.command {
         // The names of 0.3.0 count the secrets. A new one would leave the old job running beside it.
-        let former = name_with(env);
+        let former = name_with(entry, env);
         if context.registered_names.iter().any(|name| name.starts_with(former.as_str())) {
             return former;
         }
     }
-    name_with(&public)
+    name_with(&public_entry, &public_env)
 }
 
 /// `PREFIX-PROGRAM-HASH`.

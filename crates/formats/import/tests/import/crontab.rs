@@ -213,6 +213,9 @@ fn a_name_confirms_no_guess_of_a_password() {
     assert_eq!(name("DB=postgres://u:a@db/sales"), name("DB=postgres://u:b@db/sales"));
     assert_ne!(name("DB=postgres://u:a@db/sales"), name("DB=postgres://u:a@db/shop"));
 
+    assert_eq!(names("@daily mysqldump -pa sales\n"), names("@daily mysqldump -pb sales\n"));
+    assert_ne!(names("@daily mysqldump -pa sales\n"), names("@daily mysqldump -pa shop\n"));
+
     let first = name("API_KEY=a");
     let both = names("API_KEY=a\n@daily a\nAPI_KEY=b\n@daily a\n");
     assert_eq!(both, [first.clone(), format!("{first}-2")]);
