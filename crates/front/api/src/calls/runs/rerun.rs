@@ -185,24 +185,21 @@ fn aim_of(run: &JobSpec) -> model::job::Aim {
 /// The alerts that a run has got beyond those of its version, `before`, and that the job lacks `now`. They keep
 /// their authors, as in a rerun with the same job.
 ///
-/// Without that version any of them may have been added. Then all messages stay, but a job that the owner may have
-/// taken out on purpose stays only if a failure would otherwise raise nothing.
+/// That version may be gone, or be another one of the same number after `job rm`. So a job that the owner may have
+/// taken out on purpose stays only for a failure, and without the version only if that would otherwise raise nothing.
 fn added_alerts(of_run: &[Alert], before: Option<&[Alert]>, now: &[Alert]) -> Vec<Alert> {
     let is_same = |a: &Alert, b: &Alert| a.on == b.on && a.target.receiver() == b.target.receiver();
     let mut added = of_run.to_vec();
-    if let Some(before) = before {
-        for own in before {
-            if let Some(position) = added.iter().position(|alert| is_same(alert, own)) {
-                added.remove(position);
-            }
+    for own in before.unwrap_or_default() {
+        if let Some(position) = added.iter().position(|alert| is_same(alert, own)) {
+            added.remove(position);
         }
-    } else {
-        let is_failure_silent = now.iter().all(|own| own.on != AlertKind::Failed);
-        added.retain(|alert| {
-            alert.is_message_for(alert.on) || (alert.on == AlertKind::Failed && is_failure_silent)
-        });
     }
 
+    let keeps_jobs = before.is_some() || now.iter().all(|own| own.on != AlertKind::Failed);
+    added.retain(|alert| {
+        alert.is_message_for(alert.on) || (alert.on == AlertKind::Failed && keeps_jobs)
+    });
     added.retain(|alert| !now.iter().any(|own| is_same(alert, own)));
     added
 }
@@ -236,5 +233,12 @@ mod tests {
             let added = added_alerts(&alerts(of_run), before.as_deref(), &alerts(now));
             assert_eq!(added, alerts(expected), "{of_run} -> {now}");
         }
+    }
+
+    #[test]
+    fn a_rerun_with_another_version_starts_no_old_job_of_a_success() {
+        let deploy = AlertTarget::Job(JobId::new("default", "deploy"));
+        let of_run = [Alert::new(AlertKind::Succeeded, deploy)];
+        assert_eq!(added_alerts(&of_run, Some(&[]), &[]), []);
     }
 }
