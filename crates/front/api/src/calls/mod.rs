@@ -150,8 +150,6 @@ impl Service {
                 .await?;
         }
 
-        // A token for some jobs does not see all that its owner has.
-        runs.retain(|run| filter.labels.is_empty() || !run.details_hidden);
         Ok(ListRunsResponse {
             runs,
             next_before: page.next.map_or(0, |run| run.0),
