@@ -122,6 +122,10 @@ pub(crate) enum Step {
         first: u8,
         last: u8,
     },
+    RerunIntoFile {
+        first: u8,
+        count: u8,
+    },
     RerunFromCheckpoints {
         elements: u8,
         first: u8,
@@ -187,6 +191,7 @@ pub(crate) fn step() -> impl Strategy<Value = Step> {
         ],
         1 => (1..12u8, 0..12u8, 0..12u8)
             .prop_map(|(elements, first, last)| Step::Rerun { elements, first, last }),
+        1 => (0..6u8, 1..4u8).prop_map(|(first, count)| Step::RerunIntoFile { first, count }),
         1 => (1..8u8, 0..8u8, 0..CHECKPOINTS, any::<u8>()).prop_map(|(elements, first, flavor, stored)| {
             Step::RerunFromCheckpoints { elements, first, flavor, stored }
         }),
@@ -372,6 +377,15 @@ pub(crate) fn rerun(elements: u8, first: u8, last: u8) -> Kind {
     let carried_over = vec![record::StateCount { state: "succeeded".into(), count }];
     let task = record::RerunTask { ordinals, carried_over, ..Default::default() };
     again.rerun = Some(record::Rerun { of: 1, tasks: vec![task] });
+    Kind::SubmitJob(again)
+}
+
+/// A rerun of some of eight elements, each of which writes the same file in every run.
+pub(crate) fn rerun_into_file(first: u8, count: u8) -> Kind {
+    let Kind::SubmitJob(mut again) = rerun(8, first, first + count - 1) else { unreachable!() };
+    let mut job = proto::decode_job(&again.job).unwrap();
+    job.tasks[0].process.output.stdout = "/data/part-%a.csv".to_owned();
+    again.job = proto::encode_job(&job);
     Kind::SubmitJob(again)
 }
 

@@ -11,9 +11,9 @@ use crate::naive;
 use crate::reruns::Checkpoints;
 use crate::steps::{
     Step, cancel, create_token, drain, end_recovery, hold, keep, lose, pin_image, place, recover,
-    register, reject_unplaceable, release, remove, report, rerun, rerun_from_checkpoints, resume,
-    revoke_token, set_condition, set_member, set_member_key, set_priority, submit, update_run,
-    with_old_key,
+    register, reject_unplaceable, release, remove, report, rerun, rerun_from_checkpoints,
+    rerun_into_file, resume, revoke_token, set_condition, set_member, set_member_key, set_priority,
+    submit, update_run, with_old_key,
 };
 use crate::store::{Store, created};
 
@@ -32,6 +32,8 @@ pub(crate) struct World {
     pub(crate) ended: BTreeSet<(RunId, u32)>,
     pub(crate) store: Store,
     pub(crate) checkpoints: Checkpoints,
+    /// The latest rerun that was given the output file of each ordinal.
+    pub(crate) writers: BTreeMap<u32, RunId>,
     /// The number of audited changes by action.
     pub(crate) changes: BTreeMap<Action, u64>,
     pub(crate) fences: BTreeMap<(RunId, u32), (u64, u32)>,
@@ -223,6 +225,14 @@ impl World {
             self.ended.insert((run, ordinal));
             self.carried_over += 1;
         }
+
+        if made.rerun_of.is_some() && made.spec.tasks[0].process.output.has_any() {
+            for ordinal in (0..count).filter(|ordinal| waits(*ordinal)) {
+                let earlier = self.writers.insert(ordinal, run);
+                let is_free = earlier.is_none_or(|other| self.ended.contains(&(other, ordinal)));
+                assert!(is_free, "two reruns write the file of ordinal {ordinal} at once");
+            }
+        }
     }
 
     fn check_lost(&self, node: model::NodeId, epoch: u64) {
@@ -281,6 +291,7 @@ impl World {
                 Some(Kind::AdvanceTime(record::AdvanceTime::default()))
             }
             Step::Rerun { elements, first, last } => Some(rerun(elements, first, last)),
+            Step::RerunIntoFile { first, count } => Some(rerun_into_file(first, count)),
             Step::RerunFromCheckpoints { elements, first, flavor, stored } => {
                 Some(rerun_from_checkpoints(elements, first, flavor, stored))
             }
