@@ -43,9 +43,11 @@ fn a_full_leader_steps_down_and_a_full_majority_rejects_jobs() {
     let refused = until("nothing more is taken on", || {
         let job = json!({ "tasks": [{ "name": "main", "command": ["true"] }] });
         let answer = c.rest("POST", "/v1/runs", Some(job));
-        // While the leader steps down, the outcome of a request may be unknown.
+        // While the leader steps down, the outcome of a request may be unknown, or nobody leads.
         let is_unknown = answer["type"] == "urn:windlass:problem:outcome-unknown";
-        (answer["run"].is_null() && !is_unknown).then(|| answer.to_string())
+        let has_no_leader =
+            answer["detail"].as_str().is_some_and(|text| text.contains("no leader"));
+        (answer["run"].is_null() && !is_unknown && !has_no_leader).then(|| answer.to_string())
     });
     assert!(refused.contains("the disks of `") && refused.contains("nearly full"), "{refused}");
     until("who has room leads", || (harness.leader(&a, 3) == "c").then_some(()));
