@@ -39,6 +39,8 @@ pub(super) struct Clock {
     has_stamped: bool,
     /// How many changes of the wall clock in this life have not led to a jump of the stamps yet.
     steps_left: u32,
+    /// How far the wall clock was set forward since the control part started.
+    set_forward_ms: u64,
     last: Option<Stamps>,
     /// The number of shifts that the last stamp includes.
     shifts: u32,
@@ -108,15 +110,24 @@ impl Clock {
         self.last.map_or(0, |last| last.low_ms + slowest_ms(now_us - last.at_us))
     }
 
-    /// Starts a new life of the control part, which adopts the wall clock when it is elected.
+    /// Records that the control part has started.
+    pub(super) fn note_start(&mut self) {
+        self.set_forward_ms = 0;
+    }
+
+    /// Starts a new life of the control part, which adopts the wall clock when it is elected. It may
+    /// leave out a jump forward that it has seen.
     fn begin_life(&mut self, life: u64, wall_ms: u64, at_us: u64) {
-        (self.life, self.has_stamped, self.steps_left) = (life, false, 0);
+        self.life = life;
+        self.has_stamped = false;
+        self.steps_left = u32::from(self.set_forward_ms > 0);
+        let low_ms = wall_ms.saturating_sub(self.set_forward_ms);
         let before = self.last.map_or(wall_ms, |last| last.high_ms);
         let high_ms = wall_ms.max(before);
         let ran_to =
             self.last.map_or(wall_ms, |last| last.high_ms + fastest_ms(at_us - last.at_us));
         self.leaps_ms += high_ms.saturating_sub(ran_to);
-        self.last = Some(Stamps { low_ms: wall_ms, high_ms, at_us });
+        self.last = Some(Stamps { low_ms, high_ms, at_us });
     }
 
     /// Records an election. If the same life is elected again before its first stamp, either
@@ -143,6 +154,7 @@ impl Clock {
     /// journal, so a step back until then counts, if it is too small to be held back as a jump.
     fn note_step(&mut self, step_ms: i64) {
         self.steps_left += 1;
+        self.set_forward_ms += step_ms.max(0).unsigned_abs();
         if !self.has_stamped
             && (-SKEW_MS_MAX.cast_signed()..0).contains(&step_ms)
             && let Some(last) = &mut self.last
@@ -252,6 +264,7 @@ impl World {
         let stamp_ms = self.oracle.state.time_ms().max(wall_ms);
         match self.hosts.len() {
             1 => {
+                self.clock.note_start();
                 self.clock.begin_life(self.lives, wall_ms, self.now_us);
                 self.clock.note_shifts(
                     self.oracle.state.cluster_time().shifts,
@@ -352,5 +365,20 @@ mod tests {
         assert!(may_follow(-4_000, false));
         assert!(!may_follow(-4_000, true));
         assert!(!may_follow(-6_000, false));
+    }
+
+    #[test]
+    fn a_leader_may_leave_out_only_a_jump_forward_that_it_has_seen() {
+        let may_leave_out = |has_seen: bool| {
+            let mut clock = Clock::default();
+            clock.note_step(14_000);
+            if !has_seen {
+                clock.note_start();
+            }
+            clock.elect(1, right_ms(0) + 14_000, 0);
+            clock.seal((LEADER, 1), right_ms(SECOND), SECOND).is_none()
+        };
+        assert!(may_leave_out(true));
+        assert!(!may_leave_out(false));
     }
 }

@@ -189,6 +189,7 @@ impl World {
         let life = self.lives;
         self.hosts[host].life = life;
         self.hosts[host].leads_as = None;
+        self.clock.note_start();
         let snapshot = self.read_snapshot();
         self.hosts[host].delivered = snapshot.as_ref().map_or(0, |(index, ..)| *index);
         let id = ClusterId::from_bytes(&[life as u8; 16]);
