@@ -39,6 +39,8 @@ pub(crate) fn files_and_artifacts_survive_the_node_that_took_them() {
     let token = harness.path("viewer");
     std::fs::write(&token, harness.ask(&b, &["token", "create", "v", "--role", "viewer"]).stdout)
         .unwrap();
+    // The worker may forward to either node.
+    harness.catch_up(&c);
     let (token, to) = (token.to_str().unwrap(), harness.path("got").display().to_string());
     succeed(&worker, &["artifact", "get", "1/second", "--to", &to, "--token-file", token]);
     let made: String = (1..=1_000_000).map(|number| format!("{number}\n")).collect();

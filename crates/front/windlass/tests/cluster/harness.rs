@@ -249,6 +249,12 @@ impl Harness {
         serde_json::from_slice(&answer.stdout).ok().filter(|_| answer.status.success())
     }
 
+    /// Waits until a control node has applied all that is acknowledged. It checks API tokens against its own state, so
+    /// until then it may refuse one that was created at another node.
+    pub(crate) fn catch_up(&self, node: &Node) {
+        until(&format!("{} has caught up", node.name), || self.json(node, &["ps"]).is_some());
+    }
+
     pub(crate) fn log(&self, name: &str) -> String {
         std::fs::read_to_string(self.path(&format!("{name}.log"))).unwrap_or_default()
     }

@@ -47,6 +47,7 @@ pub(crate) fn one_ca_file_is_valid_for_all_nodes() {
     let made =
         harness.ask(&b, &["token", "create", "laptop", "--role", "submitter", "--run-as=@node"]);
     let token = text(&made.stdout).trim().to_owned();
+    harness.catch_up(&a);
 
     for node in [&a, &b] {
         let url = format!("https://127.0.0.1:{}", port(node));

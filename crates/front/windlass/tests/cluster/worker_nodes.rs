@@ -187,9 +187,12 @@ pub(crate) fn its_own_token_can_stop_it_and_its_tasks_move() {
 #[test]
 pub(crate) fn it_switches_to_another_control_node() {
     let harness = Harness::new();
-    let [mut leader, other, _third] = harness.three();
+    let [mut leader, other, third] = harness.three();
     let w = harness.join("w", &other, "worker");
     let ann = create_token(&harness, &other, "ann", "submitter");
+    // The worker may forward to any of them.
+    harness.catch_up(&leader);
+    harness.catch_up(&third);
     let hello = |word: &str| ask(&harness, &w, &ann, &["run", "--", "echo", word]);
     assert_eq!(text(&hello("before").stdout), "before\n");
     leader.end();
