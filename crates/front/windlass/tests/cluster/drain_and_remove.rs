@@ -17,6 +17,13 @@ pub(crate) fn member(harness: &Harness, node: &Node, name: &str) -> Option<Value
     members.into_iter().find(|member| member["name"] == name)
 }
 
+/// Waits until the leader has heard from a new control node. With etcd, the node serves before that.
+pub(crate) fn until_heard(harness: &Harness, at: &Node, name: &str) {
+    until("the leader has heard from it", || {
+        member(harness, at, name).is_some_and(|it| it["behind"].is_u64() || it["state"] == "leads")
+    });
+}
+
 /// Starts a control node without a worker that is ready to become a voter.
 pub(crate) fn spare(harness: &Harness, name: &'static str, first: &Node) -> Node {
     let spare = harness.join(name, first, "control");
@@ -149,6 +156,7 @@ pub(crate) fn only_an_unreachable_control_node_can_be_removed() {
     let harness = Harness::new();
     let a = harness.start_first("a");
     let mut b = harness.join("b", &a, "control");
+    until_heard(&harness, &a, "b");
     let refused = harness.ask(&a, &["cluster", "remove", "b"]);
     assert!(text(&refused.stderr).contains("its journal responds, so it is alive"), "{refused:?}");
     b.kill();

@@ -6,6 +6,7 @@ use std::time::{Duration, SystemTime};
 use serde_json::json;
 use testkit::{text, until};
 
+use crate::drain_and_remove::until_heard;
 use crate::harness::{Harness, Node};
 
 /// Runs a command that must succeed, and returns its output and its notes.
@@ -69,6 +70,7 @@ pub(crate) fn a_drain_hands_over_what_only_that_node_has() {
     succeed(&harness, &a, &["node", "resume", "a"]);
 
     let b = harness.join("b", &a, "control,worker");
+    until_heard(&harness, &a, "b");
     let (said, notes) = succeed(&harness, &a, &["node", "drain", "a"]);
     assert!(said == "a is drained\n" && !notes.contains("stay there"), "{said}{notes}");
     remove(&harness, a, &b);
