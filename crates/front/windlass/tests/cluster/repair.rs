@@ -140,12 +140,13 @@ pub(crate) fn the_status_and_a_drain_say_what_has_no_room_elsewhere() {
         harness.start(name, &[&join[..], &["--files-disk", "1MiB"]].concat())
     });
     harness.leader(&b, 3);
-    let status = until("the cause is named", || {
-        let status = succeed(&harness, &b, &["cluster", "status"]).0;
-        (status.matches("set by `up --files-disk`").count() == 2).then_some(status)
-    });
     let expected = format!("survives  {}\nmissing   `b` lacks 6.", harness.survived()[1]);
-    assert!(status.contains(&expected), "{status}");
+    // The text differs while the report of `a`, or an answer of etcd, is late.
+    until("the cause is named", || {
+        let status = succeed(&harness, &b, &["cluster", "status"]).0;
+        let has_causes = status.matches("set by `up --files-disk`").count() == 2;
+        (has_causes && status.contains(&expected)).then_some(()).ok_or(status)
+    });
     let notes = succeed(&harness, &b, &["node", "drain", "a"]).1;
     assert!(notes.contains("stay there: `b` cannot copy them: files that are in use"), "{notes}");
 
