@@ -100,7 +100,11 @@ fn acknowledged_runs_are_visible_at_every_node() {
         let run = until("a run is acknowledged", || {
             node.rest("POST", "/v1/runs", Some(job.clone()))["run"].as_u64()
         });
-        let known = other.rest("GET", &format!("/v1/runs/{run}"), None);
+        // It can also leave a read without a leader. Any other answer is final.
+        let known = until("the read finds a leader", || {
+            let answer = other.rest("GET", &format!("/v1/runs/{run}"), None);
+            if answer["status"] == 503 { Err(answer.to_string()) } else { Ok(answer) }
+        });
         assert_eq!(known["run"]["run"], run, "submitted at {}, asked at {}", node.name, other.name);
     }
 }
