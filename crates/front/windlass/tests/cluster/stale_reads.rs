@@ -25,9 +25,9 @@ fn an_isolated_node_serves_stale_reads_with_their_age() {
     until("it runs", || {
         (harness.json(&b, &["node", "status", "a"])?["node"]["running"] == 1).then_some(())
     });
-    let left_alone = Instant::now();
     b.kill();
     c.kill();
+    let left_alone = Instant::now();
     // A submission would be retried for half a minute.
     let [refused, canceled] =
         harness.ask_at_once(&a, [&["ps", "--all"], &["cancel", "2", "--stale"]]);
