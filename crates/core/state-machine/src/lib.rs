@@ -31,6 +31,7 @@ mod held_run;
 mod idle_gpus;
 mod inheritance;
 mod invariants;
+mod job_grants;
 pub mod jobs;
 mod kept_room;
 mod kept_runs;

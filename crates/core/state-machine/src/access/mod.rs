@@ -9,7 +9,7 @@ pub(crate) mod snapshot;
 use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
-use model::{NodeId, SubjectKind};
+use model::{JobId, NodeId, SubjectKind};
 use proto::job::{AccessRule, SignOnProvider};
 use proto::record::{Login, Person, SignOn};
 
@@ -23,6 +23,8 @@ pub struct Access {
     pub(crate) people: OrdMap<String, Arc<Person>>,
     /// The owners of former tokens that did not run as the user of that name. Their runs and secrets may still be there.
     pub(crate) foreign_owners: OrdSet<String>,
+    /// The owners of the jobs that were removed or renamed while a token or a rule named them.
+    pub(crate) removed_jobs: OrdMap<String, String>,
     pub(crate) sign_on: Option<Arc<SignOn>>,
     pub(crate) logins: OrdMap<String, Arc<Login>>,
 }
@@ -72,6 +74,11 @@ impl Access {
             return Err(Unadmitted::OtherProvider);
         }
         rights::of(self.rules(), person)
+    }
+
+    /// Who owned this job when it was removed or renamed, if a token or a rule named it then.
+    pub fn former_owner(&self, job: &JobId) -> Option<&str> {
+        self.removed_jobs.get(job.as_str()).map(String::as_str)
     }
 
     /// The provider for single sign-on, with the client's secret.

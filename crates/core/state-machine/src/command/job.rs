@@ -247,6 +247,7 @@ fn add_version(
     };
 
     state.jobs.insert(id.clone(), job);
+    state.access.removed_jobs.remove(id.as_str());
     if let Some(former) = &renamed {
         finish_rename(state, context, former, &id, &because);
     }
@@ -288,6 +289,7 @@ fn finish_rename(
             state.jobs.set_schedule(&waiter, position, schedule.with_windows_for(former, id));
         }
     }
+    state.note_former_owner(former);
     state.jobs.remove(former);
     state.rename_triggers(former, id);
     context.events.push(Event::job(former, JobChange::Removed, because));
@@ -422,6 +424,7 @@ pub(crate) fn remove(
             removed.drop_all("its job was removed")
         });
     }
+    state.note_former_owner(&id);
     state.jobs.remove(&id);
     state.triggers.remove(&id);
     let because = remove.because.clone().unwrap_or_default();

@@ -79,6 +79,12 @@ fn with_login() -> State {
     state
 }
 
+fn restored(state: &State) -> State {
+    let mut reader = Reader::new();
+    encode(state).for_each(|chunk| reader.push(&chunk).unwrap());
+    reader.finish().unwrap()
+}
+
 #[test]
 fn all_of_it_is_in_a_snapshot() {
     let mut state = with_login();
@@ -102,9 +108,7 @@ fn all_of_it_is_in_a_snapshot() {
         Kind::RevokeToken(record::RevokeToken { id, ..Default::default() }),
     );
     assert_ne!(state.access(), with_login().access());
-    let mut reader = Reader::new();
-    encode(&state).for_each(|chunk| reader.push(&chunk).unwrap());
-    assert_eq!(reader.finish().unwrap().access(), state.access());
+    assert_eq!(restored(&state).access(), state.access());
 }
 
 #[test]
@@ -152,6 +156,29 @@ fn apply_nightly(state: &mut State, level: u32) {
     let jobs = vec![record::JobToApply { definition, digest: vec![0; 16], if_version: None }];
     let from = Some(record::RequestSource { token: "oidc:1".into(), ..Default::default() });
     apply(state, level, Kind::ApplyJobs(record::ApplyJobs { jobs, from, ..Default::default() }));
+}
+
+#[test]
+fn the_owner_of_a_removed_job_is_kept_from_level_14_on_if_a_rule_names_it() {
+    let id = model::JobId::new("default", "nightly");
+    for (level, named, owner) in [
+        (level::SAFE_DEFAULTS, "nightly", Some("ann")),
+        (level::SAFE_DEFAULTS, "other", None),
+        (level::SAFE_DEFAULTS - 1, "nightly", None),
+    ] {
+        let mut state = founded(level);
+        apply_nightly(&mut state, level);
+        let narrowing = proto::job::Narrowing { jobs: vec![named.into()], ..Default::default() };
+        let rule = AccessRule { narrowing: Some(narrowing), ..Default::default() };
+        apply(&mut state, level, command(Change::SetRule(rule)));
+        let remove =
+            record::RemoveJob { job: "nightly".into(), owner: "ann".into(), ..Default::default() };
+        apply(&mut state, level, Kind::RemoveJob(remove));
+        assert_eq!(restored(&state).access().former_owner(&id), owner);
+
+        apply_nightly(&mut state, level);
+        assert_eq!(state.access().former_owner(&id), None);
+    }
 }
 
 #[test]

@@ -83,7 +83,9 @@ impl Service {
         let missing = jobs
             .iter()
             .find(|job| job.parse().is_ok_and(|id| view.state.jobs().get(&id).is_none()))?;
-        Some(format!("there is no job `{missing}` yet"))
+        Some(format!(
+            "there is no job `{missing}` yet; while this rule names it, only an admin or its former owner can register it"
+        ))
     }
 
     pub(crate) async fn rotate_token(

@@ -32,8 +32,13 @@ pub(super) fn authorize_jobs(
     applying: Applying<'_>,
     jobs: &mut [JobToApply],
 ) -> Result<(), Refused> {
+    let granted = view.state.granted_jobs();
     for JobToApply { definition, .. } in jobs.iter_mut() {
         assign_owner_and_user(caller, view, applying, definition)?;
+        let id = definition.id();
+        if granted.contains(id.as_str()) && view.state.jobs().get(&id).is_none() {
+            require_meant_grants(caller, view, applying, definition)?;
+        }
         for alert in definition.schedules.iter_mut().flat_map(|schedule| &mut schedule.alerts) {
             alert.author = Default::default();
         }
@@ -97,6 +102,45 @@ fn assign_owner_and_user(
     // A job keeps its owner if an operator changes it.
     job.owner = owner;
     convert::accept_job(caller, job)
+}
+
+/// Refuses a new job whose name a token or a rule has, unless these are meant for it: their holders could start it
+/// with its user and its secrets.
+fn require_meant_grants(
+    caller: &Caller,
+    view: &View,
+    applying: Applying<'_>,
+    definition: &JobDefinition,
+) -> Result<(), Refused> {
+    let id = definition.id();
+    let job = &definition.job;
+    let former = view.state.access().former_owner(&id);
+    let is_meant = match former {
+        Some(owner) => {
+            job.owner == owner || (caller.may_change_all() && applying.named_owner == owner)
+        }
+        // An admin can set a rule ahead of its job.
+        None => caller.role >= Role::Admin,
+    };
+    if is_meant {
+        return Ok(());
+    }
+
+    let mut hint = format!(
+        "{}; or have an admin remove what `windlass token ls` and `windlass access ls` show for it, and grant it again once the job is registered",
+        rename_hint(&other_name(&job.name, &job.owner))
+    );
+    if let Some(owner) = former
+        && caller.may_change_all()
+    {
+        hint.push_str(&format!("; to let them start yours, use `windlass apply --owner {owner}`"));
+    }
+    Err(Refused::Conflict(Hinted::new(
+        format!(
+            "the name `{id}` is reserved by a token or a rule with `--job {id}`, whose holders could start your job and read its output"
+        ),
+        hint,
+    )))
 }
 
 fn rename_hint(other: &str) -> String {

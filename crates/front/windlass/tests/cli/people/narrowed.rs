@@ -78,6 +78,37 @@ fn a_job_whose_author_has_lost_its_rights_is_not_started_for_others() {
 }
 
 #[test]
+fn the_right_to_start_a_job_does_not_pass_to_the_next_owner_of_its_name() {
+    let node = Home::new().up();
+    token(&node, "ci", "--role submitter --run-as @node");
+    token(&node, "bob", "--role submitter --run-as @node");
+    let apply_as = |who: &str, name: &str| {
+        write(&node, "job.yaml", &nightly(name));
+        with(&node, who, "apply job.yaml", "")
+    };
+    done(apply_as("ci", "report"));
+    token(&node, "support", "--role submitter --job report");
+
+    done(with(&node, "ci", "job rm report", ""));
+    refused(apply_as("bob", "report"), "is reserved by a token or a rule");
+    refused(with(&node, "bob", "apply job.yaml --owner ci", ""), "is reserved");
+    refused(apply_as("data/token", "report"), "`windlass apply --owner ci`");
+    done(apply_as("ci", "report"));
+    done(with(&node, "support", "run -d report", ""));
+
+    done(apply_as("ci", "load"));
+    admin(&node, "access allow user:root --role submitter --job load --job ahead", "");
+    apply_with(&node, "ci", &nightly("ingest, renamed_from: load"));
+    refused(apply_as("bob", "load"), "is reserved");
+    admin(&node, "apply job.yaml --owner ci", "");
+
+    refused(apply_as("bob", "ahead"), "is reserved");
+    assert!(with(&node, "data/token", "plan job.yaml", "").stdout().contains("ahead"));
+    admin(&node, "access rm user:root", "");
+    done(apply_as("bob", "ahead"));
+}
+
+#[test]
 fn last_is_ones_own_and_tasks_inherit_the_narrowing() {
     let node = Home::new().up();
     token(&node, "bob", "--role submitter --run-as @node");
