@@ -357,7 +357,7 @@ pub enum Refusal {
     },
     /// The token that the job was applied with is no longer valid.
     #[error(
-        "the token or the rule that `{job}` was applied with is no longer valid; apply the job again"
+        "the token, the rule or the Unix account that `{job}` was applied with is no longer valid; apply the job again"
     )]
     AuthorRevoked {
         /// The job.

@@ -305,7 +305,11 @@ impl State {
     }
 
     /// Whether the token that a version was applied with is still valid, or its author could still apply it.
+    /// Its user must also be the account that it was applied for.
     pub fn is_authorized(&self, version: &JobVersion) -> bool {
+        if self.access.replacement(version.other_user(), version.applied_ms).is_some() {
+            return false;
+        }
         version.token.is_empty()
             || self.valid_token(&version.token, self.time_ms).is_some()
             || (self.access.rights_by_id(&version.token))

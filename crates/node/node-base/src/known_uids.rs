@@ -22,11 +22,11 @@ const ENTRIES_MAX: usize = 200_000;
 pub struct Account<'a> {
     /// The login name.
     pub name: &'a str,
-    /// The owner of her secrets, jobs and runs.
+    /// The owner of her secrets, jobs and runs; empty for the name as the user of other people's jobs.
     pub owner: &'a str,
     /// `None` for all system users, since a service may get another uid at each start.
     pub uid: Option<u32>,
-    /// When an admin has named this owner in a rule for this name, or 0.
+    /// When an admin has named this owner in a rule for this name, or 0. Without an owner, applying a job counts too.
     pub rule_ms: u64,
     /// When the name service was asked.
     pub seen_ms: u64,
@@ -112,6 +112,13 @@ impl KnownUids {
     /// Notes the account in place of the former one. Returns `false` if it is the outdated one of the two.
     pub fn replace(&self, account: &Account) -> bool {
         self.note(&mut self.content(), account)
+    }
+
+    /// If another uid is noted for this account: the time of the latest rule that was meant for that one.
+    pub fn former_until_ms(&self, account: &Account) -> Option<u64> {
+        let content = self.content();
+        let noted = content.accounts.get(&key(account.name, account.owner))?;
+        if noted.uid == account.uid { None } else { Some(noted.rule_ms) }
     }
 
     /// Whether a uid is noted for this name and owner, and for the rule of that time.

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use imbl::{OrdMap, OrdSet};
 use model::{JobId, NodeId, SubjectKind};
 use proto::job::{AccessRule, SignOnProvider};
-use proto::record::{Login, Person, SignOn};
+use proto::record::{Login, Person, ReplacedUser, SignOn};
 
 pub use rights::{Rights, Unadmitted, is_named_by, is_shown_as};
 
@@ -25,6 +25,8 @@ pub struct Access {
     pub(crate) foreign_owners: OrdSet<String>,
     /// The owners of the jobs that were removed or renamed while a token or a rule named them.
     pub(crate) removed_jobs: OrdMap<String, String>,
+    /// By name.
+    pub(crate) replaced_users: OrdMap<String, ReplacedUser>,
     pub(crate) sign_on: Option<Arc<SignOn>>,
     pub(crate) logins: OrdMap<String, Arc<Login>>,
 }
@@ -79,6 +81,11 @@ impl Access {
     /// Who owned this job when it was removed or renamed, if a token or a rule named it then.
     pub fn former_owner(&self, job: &JobId) -> Option<&str> {
         self.removed_jobs.get(job.as_str()).map(String::as_str)
+    }
+
+    /// The account that has taken the place of the one for which a job was applied at this time.
+    pub(crate) fn replacement(&self, user: &str, applied_ms: u64) -> Option<&ReplacedUser> {
+        self.replaced_users.get(user).filter(|replaced| applied_ms <= replaced.until_ms)
     }
 
     /// The provider for single sign-on, with the client's secret.

@@ -14,6 +14,7 @@ pub(crate) fn items(access: &Access) -> impl Iterator<Item = snapshot_item::Kind
         .chain(access.removed_jobs.iter().map(|(job, owner)| {
             Kind::RemovedJob(RemovedJob { job: job.clone(), owner: owner.clone() })
         }))
+        .chain(access.replaced_users.values().cloned().map(Kind::ReplacedUser))
         .chain(access.sign_on().map(|sign_on| Kind::SignOn((**sign_on).clone())))
         .chain(access.logins().map(|login| Kind::Login((**login).clone())))
         .map(|kind| snapshot_item::Kind::Access(Box::new(SnapshotAccess { kind: Some(kind) })))
@@ -27,6 +28,7 @@ pub(crate) fn add(access: &mut Access, item: SnapshotAccess) -> Result<(), Strin
         Kind::RemovedJob(RemovedJob { job, owner }) => {
             access.removed_jobs.insert(job, owner).is_some()
         }
+        Kind::ReplacedUser(user) => access.replaced_users.insert(user.name.clone(), user).is_some(),
         Kind::SignOn(sign_on) => access.sign_on.replace(Arc::new(sign_on)).is_some(),
         Kind::Login(login) => access.logins.insert(login.id.clone(), Arc::new(login)).is_some(),
     };

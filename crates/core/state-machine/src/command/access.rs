@@ -1,11 +1,12 @@
 //! `ChangeAccess`, and what it does to the schedules of people.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::{Cause, level};
 use proto::job::{AccessRule, SignOnProvider};
 use proto::record::change_access::Kind;
-use proto::record::{ChangeAccess, Login, Person, SignOn};
+use proto::record::{ChangeAccess, Login, Person, ReplacedUser, SignOn};
 
 use crate::access::{Access, actor, key, user_id};
 use crate::answer::{Answer, Refusal};
@@ -45,6 +46,10 @@ pub(crate) fn apply(
             set_person(state, person.clone())?;
             None
         }
+        Kind::ReplaceUser(user) => {
+            replace_user(state, user);
+            None
+        }
         Kind::SetSignOn(sign_on) => Some(set_sign_on(&mut state.access, sign_on)),
         Kind::BeginLogin(login) => {
             begin_login(&mut state.access, login)?.map(|who| (Action::LogIn, who))
@@ -81,6 +86,7 @@ pub(crate) fn level_of(change: &ChangeAccess) -> u32 {
         {
             level::SIGN_ON_NAMES
         }
+        Some(Kind::ReplaceUser(_)) => level::SAFE_DEFAULTS,
         _ => level::NARROWING,
     }
 }
@@ -101,8 +107,31 @@ fn set_rule(access: &mut Access, rule: AccessRule) -> Result<(Action, String), R
     } else {
         format!("{} ({})", rule.subject, rule.role)
     };
+
+    if let Some(name) = rule.subject.strip_prefix("user:")
+        && let Some(user) = access.replaced_users.get_mut(name)
+        && user.owner == rule.owner
+    {
+        user.until_ms = 0;
+    }
     access.insert_rule(rule);
     Ok((action, on))
+}
+
+/// Each control node reports a new uid, and a late one must not take back what an admin has handed over.
+fn replace_user(state: &mut State, user: &ReplacedUser) {
+    let mut users = state.access.replaced_users.clone();
+    let earlier = users.get(&user.name);
+    if earlier.is_some_and(|earlier| earlier.uid == user.uid) {
+        return;
+    }
+    let until_ms = earlier.map_or(0, |earlier| earlier.until_ms).max(user.until_ms);
+    users.insert(user.name.clone(), ReplacedUser { until_ms, ..user.clone() });
+
+    let in_use: BTreeSet<&str> =
+        state.jobs.iter().map(|(_, job)| job.current().other_user()).collect();
+    let kept = users.into_iter().filter(|(name, _)| in_use.contains(name.as_str())).collect();
+    state.access.replaced_users = kept;
 }
 
 fn set_sign_on(access: &mut Access, new: &SignOn) -> (Action, String) {

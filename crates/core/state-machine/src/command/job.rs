@@ -46,6 +46,7 @@ pub(crate) fn apply(
                 applied_ms: context.now_ms,
                 because: Arc::new(because.clone().into()),
                 token: token.into(),
+                run_as: definition.job.run_as.as_str().into(),
                 is_operator: apply.is_operator,
             };
             let change = JobChange::Applied { version: next.version };

@@ -99,6 +99,8 @@ pub struct JobVersion {
     pub because: Arc<Cause>,
     /// The id of the author's token, or her own if a rule has admitted her; empty for the token of a data directory.
     pub token: Box<str>,
+    /// The Unix user of its tasks; empty for the node's own.
+    pub(crate) run_as: Box<str>,
     /// Whether the author could change all jobs.
     pub is_operator: bool,
 }
@@ -107,6 +109,11 @@ impl JobVersion {
     /// The size of the encoded definition, in bytes.
     pub fn bytes(&self) -> usize {
         self.definition.len()
+    }
+
+    /// The Unix user of its tasks; empty if that is the node's own, or its author.
+    pub fn other_user(&self) -> &str {
+        if self.token.strip_prefix("user:") == Some(&*self.run_as) { "" } else { &self.run_as }
     }
 
     /// The rights of its alerts, if its job has this owner.

@@ -13,7 +13,7 @@ use super::messages::alert_of_end;
 use super::{Scheduler, default_receivers, dispatch, failed_days, failed_keys, waits};
 use crate::context::Context;
 use crate::event::Event;
-use crate::jobs::{RegisteredJob, Schedule, Succession};
+use crate::jobs::{JobVersion, RegisteredJob, Schedule, Succession};
 use crate::run::Run;
 use crate::state::State;
 
@@ -205,7 +205,7 @@ pub(crate) fn pause_unauthorized(state: &mut State, context: &mut Context, token
 }
 
 /// Pauses the schedules whose author, a person, has lost the rights for them, and resumes those whose author has them
-/// again. With an id it looks only at those of one person.
+/// again. Likewise for those whose Unix user is another account now. With an id it looks only at those of one person.
 pub(crate) fn follow_rights(
     state: &mut State,
     context: &mut Context,
@@ -213,13 +213,18 @@ pub(crate) fn follow_rights(
     because: &Cause,
 ) {
     for (id, job) in state.jobs.clone().iter().filter(|(_, job)| !job.schedules.is_empty()) {
-        let author = &*job.current().token;
+        let version = job.current();
+        let author = &*version.token;
         if only.is_some_and(|only| only != author) {
             continue;
         }
-        let Some(person) = state.access.person(author) else { continue };
+        if state.access.person(author).is_none()
+            && !state.access.replaced_users.contains_key(version.other_user())
+        {
+            continue;
+        }
 
-        if state.is_authorized(job.current()) {
+        if state.is_authorized(version) {
             let is_waiting = |at: &usize| {
                 job.schedules[*at].paused.as_ref().is_some_and(|pause| pause.is_for_token())
             };
@@ -231,16 +236,30 @@ pub(crate) fn follow_rights(
             continue;
         }
 
-        let why = match state.access.rights(person) {
-            Ok(_) => "no longer has the rights for it".to_owned(),
-            Err(why) => why.to_string(),
-        };
-        let reason = format!(
-            "`{}`, who has applied the job, {why}; it goes on when that changes, or when somebody else applies it",
-            crate::access::actor(person)
-        );
-        pause_all(state, context, id, job, &Cause::new(Actor::NoRights, reason));
+        if let Some(reason) = why_unauthorized(state, version) {
+            pause_all(state, context, id, job, &Cause::new(Actor::NoRights, reason));
+        }
     }
+}
+
+/// The reason for the pause of a version that is not authorized, unless that is the end of a token.
+fn why_unauthorized(state: &State, version: &JobVersion) -> Option<String> {
+    if let Some(user) = state.access.replacement(version.other_user(), version.applied_ms) {
+        return Some(format!(
+            "its user `{0}` has got another uid, and may be another person; if the job is meant for that account, apply it again, or use `windlass access allow user:{0} --role submitter --owner {1}`",
+            user.name, user.owner
+        ));
+    }
+
+    let person = state.access.person(&version.token)?;
+    let why = match state.access.rights(person) {
+        Ok(_) => "no longer has the rights for it".to_owned(),
+        Err(why) => why.to_string(),
+    };
+    Some(format!(
+        "`{}`, who has applied the job, {why}; it goes on when that changes, or when somebody else applies it",
+        crate::access::actor(person)
+    ))
 }
 
 /// Pauses the schedules of a job. An existing pause keeps its cause, so that applying the job again does not end a

@@ -192,6 +192,7 @@ pub(super) fn add_version(state: &mut State, item: SnapshotVersion) -> ItemResul
         applied_ms: item.applied_ms,
         because: Arc::new(item.because.unwrap_or_default().into()),
         token: item.token.into(),
+        run_as: definition.job.run_as.as_str().into(),
         is_operator: item.is_operator,
     }));
     versions.shrink_to_fit();

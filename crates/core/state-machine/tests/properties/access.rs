@@ -143,6 +143,10 @@ fn a_denial_holds_at_each_level_and_keeps_its_uid_from_14_on() {
 
 /// Registers a job with a schedule in the name of the person `oidc:1`.
 fn apply_nightly(state: &mut State, level: u32) {
+    apply_nightly_with(state, level, "oidc:1");
+}
+
+fn apply_nightly_with(state: &mut State, level: u32, token: &str) {
     let mut definition = JobDefinition::new(JobSpec {
         name: "nightly".into(),
         namespace: "default".into(),
@@ -154,7 +158,7 @@ fn apply_nightly(state: &mut State, level: u32) {
     definition.schedules = vec![ScheduleSpec::new(Timing::Every(1_000))];
     let definition = proto::encode_definition(&definition);
     let jobs = vec![record::JobToApply { definition, digest: vec![0; 16], if_version: None }];
-    let from = Some(record::RequestSource { token: "oidc:1".into(), ..Default::default() });
+    let from = Some(record::RequestSource { token: token.into(), ..Default::default() });
     apply(state, level, Kind::ApplyJobs(record::ApplyJobs { jobs, from, ..Default::default() }));
 }
 
@@ -178,6 +182,45 @@ fn the_owner_of_a_removed_job_is_kept_from_level_14_on_if_a_rule_names_it() {
 
         apply_nightly(&mut state, level);
         assert_eq!(state.access().former_owner(&id), None);
+    }
+}
+
+#[test]
+fn a_job_for_a_replaced_user_pauses_until_a_rule_names_the_former_owner() {
+    let mut state = founded(level::HIGHEST);
+    apply_nightly_with(&mut state, level::HIGHEST, "");
+    let applied_ms = state.jobs().iter().next().unwrap().1.current().applied_ms;
+    let replace = |uid: u32, until_ms: u64| {
+        let user = record::ReplacedUser {
+            name: "ci".into(),
+            uid: Some(uid),
+            until_ms,
+            owner: "ci".into(),
+        };
+        Change::ReplaceUser(user)
+    };
+    let allow = |owner: &str| {
+        let rule =
+            AccessRule { subject: "user:ci".into(), owner: owner.into(), ..Default::default() };
+        Change::SetRule(rule)
+    };
+
+    for (one, is_paused) in [
+        // The job is younger than this account.
+        (replace(2010, applied_ms - 1), false),
+        (replace(2011, applied_ms), true),
+        (allow(""), true),
+        (allow("ci2"), true),
+        (allow("ci"), false),
+        // Another control node reports the same.
+        (replace(2011, applied_ms), false),
+        (replace(2012, applied_ms), true),
+    ] {
+        let step = format!("{one:?}");
+        change(&mut state, one);
+        let (_, job) = state.jobs().iter().next().unwrap();
+        assert_eq!(job.schedules[0].paused.is_some(), is_paused, "{step}");
+        assert_eq!(restored(&state).is_authorized(job.current()), !is_paused, "{step}");
     }
 }
 

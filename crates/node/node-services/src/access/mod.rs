@@ -1,5 +1,6 @@
 //! The rules for access, and the people whom they admit.
 
+mod job_users;
 mod logins;
 mod provider;
 mod renewals;

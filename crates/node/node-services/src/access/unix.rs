@@ -12,9 +12,9 @@ use super::reused_names::personal_owner;
 use super::{Access, Admitted, user_id};
 
 /// How often the authors of registered jobs are looked up. The directory's own memory comes on top.
-const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+pub(super) const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// The pause between two of them, which spares the directory.
-const CHECK_PAUSE: Duration = Duration::from_millis(200);
+pub(super) const CHECK_PAUSE: Duration = Duration::from_millis(200);
 /// How many uids are noted between two rounds of the authors.
 const NOTED_PER_ROUND_MAX: usize = 20;
 

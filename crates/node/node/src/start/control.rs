@@ -202,6 +202,7 @@ fn spawn_access(parts: &Parts, handle: Handle) {
         let access = handle.access();
         tokio::join!(
             access.watch_authors(),
+            access.watch_job_users(),
             journal::while_leading(leadership, || access.renew_logins(&age_clock))
         );
     });

@@ -361,8 +361,15 @@ fn a_later_account_of_a_name_gets_nothing_until_an_admin_decides() {
     let lab = Lab::admitting_its_group();
     done(lab.by("ann", "whoami", ""));
     lab.apply("bob", "backup");
+    // `eve` never calls.
+    write(&lab.node, "crontab.yaml", &nightly("crontab, run_as: eve"));
+    lab.admin("apply crontab.yaml");
+    let uids = lab.node.home().path().join("data/uids.json");
+    testkit::until("her uid is noted", || {
+        std::fs::read_to_string(&uids).is_ok_and(|text| text.contains("eve:"))
+    });
     lab.admin("down");
-    for (name, uid) in [("ann", 5051), ("bob", 5052)] {
+    for (name, uid) in [("ann", 5051), ("bob", 5052), ("eve", 5053)] {
         lab.site.change(&format!(
             "dn: uid={name},dc=lab\nchangetype: modify\nreplace: uidNumber\nuidNumber: {uid}\n"
         ));
@@ -372,6 +379,11 @@ fn a_later_account_of_a_name_gets_nothing_until_an_admin_decides() {
     let whoami = |name: &str, uid: u32| {
         CommandOutput(lab.command(name, "whoami --json", "").uid(uid).output().unwrap())
     };
+
+    let why = testkit::find(|| pause_of(&lab.node, "crontab"));
+    assert!(why.contains("`eve` has got another uid"), "{why}");
+    lab.admin("apply crontab.yaml");
+    assert_eq!(pause_of(&lab.node, "crontab"), None);
 
     // The former `ann` has left nothing.
     assert_eq!(whoami("ann", 5051).json()["owner"], "ann");
