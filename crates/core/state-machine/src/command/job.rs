@@ -291,6 +291,7 @@ fn finish_rename(
         }
     }
     state.note_former_owner(former);
+    scheduling::keep_default_receivers(state, context, former);
     state.jobs.remove(former);
     state.rename_triggers(former, id);
     context.events.push(Event::job(former, JobChange::Removed, because));
@@ -426,6 +427,7 @@ pub(crate) fn remove(
         });
     }
     state.note_former_owner(&id);
+    scheduling::keep_default_receivers(state, context, &id);
     state.jobs.remove(&id);
     state.triggers.remove(&id);
     let because = remove.because.clone().unwrap_or_default();

@@ -64,6 +64,8 @@ pub struct Run {
     pub has_printed: bool,
     /// Whether the alert `printed` was raised for the attempt that still runs.
     pub is_output_told: bool,
+    /// Whether its job was removed or renamed, and had not opted out of the default receivers.
+    pub keeps_default_receivers: bool,
     /// The size of the results and lists that its attempts have written, in bytes.
     pub results_bytes: u64,
     /// Where its attempts have failed and succeeded.
@@ -348,6 +350,7 @@ impl Run {
             has_new_timeout: false,
             has_printed: false,
             is_output_told: false,
+            keeps_default_receivers: false,
             results_bytes: 0,
             sites: Sites::default(),
             graph: topology.map(|topology| Box::new(GraphRun::new(topology))),

@@ -166,46 +166,52 @@ fn hash_of_params(job: &JobSpec) -> Option<Hash> {
 /// own, so none is held back.
 pub(super) fn approval_waits(state: &mut State, context: &Context, run: RunId, task: TaskPosition) {
     let asking = state.runs.get_if_decoded(run).filter(|of| of.awaits_approval(task));
-    let Some(job) = asking.map(|of| of.spec.clone()) else { return };
-    let actor = Actor::parse(&job.actor);
+    let Some(asking) = asking else { return };
+    let actor = Actor::parse(&asking.spec.actor);
     if !matches!(actor, Actor::Schedule | Actor::Watch | Actor::Webhook) {
         return;
     }
 
     let outline = format!("run {run} waits for an approval");
-    if let Some((definition, message)) = untold(state, run, &job, AlertKind::Approval, outline)
+    if let Some((definition, message)) = untold(state, run, asking, AlertKind::Approval, outline)
         && !definition.skips_default_receivers
     {
         send(state, context, &definition, message, &Unsent::default());
     }
 }
 
-/// Passes on that a run which is not that of a tick has succeeded, although one below it has failed.
-pub(super) fn child_failed(
+/// Passes on a failure that the health of no job records: one below a run that has succeeded, or that of a run
+/// whose job is gone.
+pub(super) fn run_failed(
     state: &mut State,
     context: &Context,
     run: RunId,
-    job: &JobSpec,
+    last: &Run,
     outline: String,
 ) {
-    if let Some((definition, message)) = untold(state, run, job, AlertKind::Failed, outline) {
+    if let Some((definition, message)) = untold(state, run, last, AlertKind::Failed, outline) {
         alert(state, context, &definition, message);
     }
 }
 
-/// The registered job of a run and a message about the run, unless that sends messages of this kind itself.
+/// The job of a run and a message about the run, unless that sends messages of this kind itself.
 fn untold(
     state: &State,
     run: RunId,
-    job: &JobSpec,
+    of: &Run,
     kind: AlertKind,
     outline: String,
 ) -> Option<(JobDefinition, Webhook)> {
+    let job = &*of.spec;
     let source = job.source.as_ref()?;
     if job.alerts.iter().any(|alert| alert.is_message_for(kind)) {
         return None;
     }
-    let registered = state.jobs.get(&JobId::new(&job.namespace, &job.name))?;
+    let definition = match state.jobs.get(&JobId::new(&job.namespace, &job.name)) {
+        Some(registered) => registered.current().definition(),
+        None if of.keeps_default_receivers => JobDefinition::new(job.clone()),
+        None => return None,
+    };
     let message = Webhook {
         kind: kind.to_string(),
         tick_ms: source.tick_ms,
@@ -213,7 +219,7 @@ fn untold(
         summary: outline,
         ..Webhook::default()
     };
-    Some((registered.current().definition(), message))
+    Some((definition, message))
 }
 
 /// Passes on a failure that belongs to no run, unless the job sends messages about failures itself.
@@ -299,6 +305,10 @@ fn alert(state: &mut State, context: &Context, definition: &JobDefinition, messa
     if state.alerts.for_jobs.is_empty() || definition.skips_default_receivers {
         return;
     }
+    if state.jobs.get(&definition.id()).is_none() {
+        return send(state, context, definition, message, &Unsent::default());
+    }
+
     let admit = |health: &mut JobHealth| health.admit_alert(&message, context.now_ms);
     if let Some(unsent) = state.jobs.change_alerts(&definition.id(), admit) {
         send(state, context, definition, message, &unsent);

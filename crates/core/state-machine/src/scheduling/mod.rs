@@ -22,6 +22,7 @@ mod failed_keys;
 mod messages;
 mod overlap;
 mod pause;
+mod removal;
 mod restate;
 mod results;
 mod rewind;
@@ -47,6 +48,7 @@ use crate::{each_node, new_run};
 pub(crate) use dispatch::job_failed;
 pub(crate) use dropped::cancel_backfill;
 pub(crate) use messages::enqueue;
+pub(crate) use removal::keep_default_receivers;
 pub(crate) use restate::{check_restated, restate};
 pub(crate) use results::{
     follow_rights, mark_restored, pause_unauthorized, rerun_created, settle_all, tell_output,
@@ -279,8 +281,10 @@ impl Scheduler<'_> {
         }
     }
 
-    /// Refuses all ticks that wait. Nobody needs an alert for a schedule that they remove.
+    /// Refuses all ticks that wait, without an alert: nobody needs one for a schedule that they remove. Those that
+    /// run keep their messages.
     pub(crate) fn drop_all(&mut self, why: &str) {
+        self.hand_over_messages();
         self.end_paused_range();
         for pending in self.schedule.take_waiting() {
             self.record_quietly(pending, TickOutcome::Refused, why);

@@ -54,7 +54,7 @@ fn settle(state: &mut State, context: &mut Context) {
         dispatch::tell_of_cancel(state, context, run, &last);
         if !is_tick && let Some(outline) = outline_of_failed_child(run, &last, context.level) {
             dispatch::raise(state, context, run, &last.spec, AlertKind::Failed, &outline);
-            default_receivers::child_failed(state, context, run, &last.spec, outline);
+            default_receivers::run_failed(state, context, run, &last, outline);
         }
         tell_job(state, context, run, &last, is_tick);
     }
@@ -72,6 +72,12 @@ fn tell_job(state: &mut State, context: &Context, run: RunId, last: &Run, is_tic
         return;
     }
     let id = JobId::new(&last.spec.namespace, &last.spec.name);
+    let has_failed = matches!(alert_of_end(run, last), Some((AlertKind::Failed, _)));
+    if has_failed && state.jobs.get(&id).is_none() {
+        let outline = default_receivers::outline_of_failure(run, last);
+        default_receivers::run_failed(state, context, run, last, outline);
+    }
+
     failed_keys::run_ended(state, &id, run, last);
     failed_days::run_ended(state, &id, run, last);
     let has_schedules = state.jobs.get(&id).is_some_and(|job| !job.schedules.is_empty());

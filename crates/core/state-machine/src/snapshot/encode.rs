@@ -267,6 +267,7 @@ fn touched_run(id: RunId, run: &Run) -> Kind {
         has_new_timeout: run.has_new_timeout,
         has_printed: run.has_printed,
         is_output_told: run.is_output_told,
+        keeps_default_receivers: run.keeps_default_receivers,
         rerun_of: run.rerun_of.map_or(0, |run| run.0),
         resumed: run.resumed.to_messages(),
         results_bytes: run.results_bytes,

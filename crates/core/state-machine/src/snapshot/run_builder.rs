@@ -59,6 +59,7 @@ impl RunBuilder {
         run.has_new_timeout = item.has_new_timeout;
         run.has_printed = item.has_printed;
         run.is_output_told = item.is_output_told;
+        run.keeps_default_receivers = item.keeps_default_receivers;
         run.rerun_of = (item.rerun_of > 0).then_some(RunId(item.rerun_of));
         run.resumed = Resumed::from_messages(&item.resumed);
         Ok(RunBuilder { id, run, tasks_read: 0 })

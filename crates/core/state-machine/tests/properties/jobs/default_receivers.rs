@@ -45,12 +45,16 @@ fn run_tick(world: &mut World, how: u8) {
     world.end(world.state.last_run().0, how);
 }
 
-/// Runs the job outside of a schedule. Without a source, it only has the job's name.
-fn run_by_hand(world: &mut World, source: Option<Source>, how: u8) {
+/// Starts the job outside of a schedule. Without a source, the run only has the job's name.
+fn submit_by_hand(world: &mut World, source: Option<Source>) {
     let mut job = job("nightly").job;
     job.source = source.map(Box::new);
     let job = proto::encode_job(&job);
     world.accept(Kind::SubmitJob(record::SubmitJob { job, ..Default::default() }));
+}
+
+fn run_by_hand(world: &mut World, source: Option<Source>, how: u8) {
+    submit_by_hand(world, source);
     world.end(world.state.last_run().0, how);
 }
 
@@ -109,6 +113,64 @@ fn a_job_can_opt_out_or_ask_for_patience_and_a_receiver_can_stop_being_a_default
         run_tick(&mut world, FAILURE);
         run_tick(&mut world, SUCCESS);
         assert_eq!(waiting(&world), [""; 0]);
+    }
+}
+
+#[test]
+fn a_tick_that_outlives_its_job_or_its_schedule_keeps_its_messages() {
+    let of_ticks = |alert: Alert| nightly(|schedule| schedule.alerts = vec![alert]);
+    let mut of_all_runs = nightly(|_| {});
+    of_all_runs.job.alerts = vec![to(Failed, "pager")];
+    let cleans_up = Alert::new(Failed, AlertTarget::Job("cleanup".parse().unwrap()));
+
+    for (definition, expected) in [
+        (of_ticks(to(Failed, "pager")), "pager failed 1"),
+        (of_all_runs, "pager failed 1"),
+        (of_ticks(cleans_up), "ops failed 1"),
+        (nightly(|_| {}), "ops failed 1"),
+    ] {
+        for changes in [
+            vec![remove_job("ann")],
+            vec![apply(&job("nightly"))],
+            vec![remove_job("ann"), apply(&definition), remove_job("ann")],
+        ] {
+            let mut world = with_default(&definition);
+            world.tick([1]);
+            for change in changes {
+                world.accept(change);
+            }
+            world.state = restored(&world.state, 100);
+            world.end(1, FAILURE);
+            assert_eq!(waiting(&world), [expected]);
+        }
+    }
+}
+
+#[test]
+fn a_removal_keeps_an_opt_out_and_hands_over_nothing_below_its_level() {
+    let quiet = JobDefinition { skips_default_receivers: true, ..nightly(|_| {}) };
+    let paging = nightly(|schedule| schedule.alerts = vec![to(Failed, "pager")]);
+    for (definition, level) in [(quiet, level::HIGHEST), (paging, level::JOB_HEALTH - 1)] {
+        let mut world = with_default(&definition);
+        world.tick([1]);
+        world.apply_at(level, remove_job("ann"), (1, 1));
+        assert!(world.nightly().is_none());
+        world.end(1, FAILURE);
+        assert_eq!(waiting(&world), [""; 0]);
+    }
+}
+
+#[test]
+fn it_hears_of_a_run_without_a_tick_after_a_removal_or_a_rename_but_of_no_namesake() {
+    let renamed = JobDefinition { renamed_from: "nightly".into(), ..job("daily") };
+    for change in [remove_job("ann"), apply(&renamed)] {
+        let mut world = with_default(&job("nightly"));
+        submit_by_hand(&mut world, None);
+        submit_by_hand(&mut world, Some(Source { version: 1, ..Source::default() }));
+        world.accept(change);
+        world.end(1, FAILURE);
+        world.end(2, FAILURE);
+        assert_eq!(waiting(&world), ["ops failed 2"]);
     }
 }
 

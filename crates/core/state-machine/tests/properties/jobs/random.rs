@@ -7,7 +7,7 @@ use model::Trigger;
 use model::definition::{Alert, AlertKind, AlertTarget, Deadline, Overlap};
 use proptest::prelude::*;
 use proto::record::{DueTick, command::Kind};
-use state_machine::{Answer, State};
+use state_machine::{Answer, Event, State};
 
 use super::default_receivers::set_default;
 use super::locks::locking;
@@ -117,6 +117,25 @@ fn check_pause_is_told(world: &World, last_id: u64) {
     assert!(is_told || webhooks.after(0).count() >= 100, "{:?}", world.events);
 }
 
+/// Checks that somebody hears of a run that has just failed, although its job is gone.
+fn check_failure_without_job_is_told(world: &World) {
+    if world.nightly().is_some() || world.state.alerts().for_jobs().is_empty() {
+        return;
+    }
+    for event in &world.events {
+        if let Event::RunEnded { run, last, .. } = event
+            && last.spec.source.is_some()
+            && last.rerun_of.is_none()
+            && last.canceled.is_none()
+            && last.verdict().state == model::TaskState::Failed
+        {
+            let is_told =
+                world.state.webhooks().after(0).any(|one| one.run == run.0 && one.kind == "failed");
+            assert!(is_told, "{:?}", world.events);
+        }
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 100, ..ProptestConfig::default() })]
 
@@ -143,6 +162,7 @@ proptest! {
             let locks = world.state.locks();
             prop_assert!(locks.held("db") <= held.max(locks.size("db")));
             check_overlap(&world, &step, last_run);
+            check_failure_without_job_is_told(&world);
             if had_rights && lacks_rights(&world) {
                 check_pause_is_told(&world, last_id);
             }
