@@ -99,7 +99,7 @@ impl Alerts<'_> {
         found.ok_or_else(|| Refused::failed(late))
     }
 
-    /// Sets a named receiver, or removes one that no registered job names.
+    /// Sets a named receiver, or removes one that no registered job and no unfinished run names.
     pub async fn set_receiver(
         &self,
         name: String,
@@ -113,7 +113,7 @@ impl Alerts<'_> {
         }
         let view = self.state.view().await?;
         if target.is_none() {
-            check_removal(&view.state, &name)?;
+            in_place(|| check_removal(&view.state, &name))?;
         }
 
         let alerts = view.state.alerts();
@@ -168,10 +168,20 @@ fn check_removal(state: &State, name: &str) -> Result<(), Refused> {
     let names_it = |job: &state_machine::RegisteredJob| {
         job.current().definition().alerts().any(|(_, alert)| alert.target == target)
     };
-    match in_place(|| state.jobs().iter().find(|(_, job)| names_it(job))) {
-        Some((id, _)) => Err(Refused::Conflict(Hinted::new(
+    if let Some((id, _)) = state.jobs().iter().find(|(_, job)| names_it(job)) {
+        return Err(Refused::Conflict(Hinted::new(
             format!("the job `{id}` names the receiver `{name}`"),
             "change or remove that job first",
+        )));
+    }
+
+    let mut runs = state.runs().iter();
+    match runs.find(|(_, run)| run.spec.alerts.iter().any(|alert| alert.target == target)) {
+        Some((run, _)) => Err(Refused::Conflict(Hinted::new(
+            format!("run {run} names the receiver `{name}`, and has not ended"),
+            format!(
+                "wait for that run or cancel it first; `windlass alert set {name} RECEIVER` sends its alerts elsewhere"
+            ),
         ))),
         None => Ok(()),
     }
@@ -239,4 +249,45 @@ fn status(alert: &Webhook, receiver: String, ended_ms: u64) -> AlertStatus {
     };
     let state = state.to_string();
     AlertStatus { kind, job, schedule, run, summary, receiver, state, error, raised_ms, ended_ms }
+}
+
+#[cfg(test)]
+mod tests {
+    use model::job::alerts::{Alert, AlertKind};
+    use model::{JobSpec, TaskSpec};
+    use proto::record::{Batch, Command, Header};
+
+    use super::*;
+
+    fn apply(state: &mut State, kind: Kind) {
+        let incarnation = u32::from(state.cluster().is_some());
+        let header = Header { level: model::level::HIGHEST, incarnation, ..Default::default() };
+        let batch = Batch { header: Some(header), commands: vec![Command { kind: Some(kind) }] };
+        _ = state.apply(state.applied() + 1, (0, 0), &batch);
+    }
+
+    #[test]
+    fn a_receiver_stays_until_the_runs_that_name_it_have_ended() {
+        let mut state = State::default();
+        let create = record::CreateCluster { cluster_id: vec![7; 16], incarnation: 1 };
+        apply(&mut state, Kind::CreateCluster(create));
+        for name in ["named", "unused"] {
+            let receiver = Some((&AlertTarget::mail("ops@example.org")).into());
+            let set = record::SetReceiver { name: name.into(), receiver, ..Default::default() };
+            apply(&mut state, Kind::SetReceiver(Box::new(set)));
+        }
+
+        let job = proto::encode_job(&JobSpec {
+            owner: "ann".into(),
+            tasks: vec![TaskSpec::new(vec!["true".into()])],
+            alerts: vec![Alert::new(AlertKind::Failed, AlertTarget::Receiver("named".into()))],
+            ..JobSpec::default()
+        });
+        apply(&mut state, Kind::SubmitJob(record::SubmitJob { job, ..Default::default() }));
+        assert!(matches!(check_removal(&state, "named"), Err(Refused::Conflict(_))));
+        assert!(check_removal(&state, "unused").is_ok());
+
+        apply(&mut state, Kind::Cancel(record::Cancel { run: 1, ..Default::default() }));
+        assert!(check_removal(&state, "named").is_ok());
+    }
 }
