@@ -67,8 +67,14 @@ impl Ticks<'_> {
             let ticks = ticks
                 .take_while(|at_ms| at_ms <= range.end())
                 .take(TOO_MANY + self.in_progress.len());
-            let (marked, others): (Vec<u64>, Vec<u64>) =
+            let (marked, mut others): (Vec<u64>, Vec<u64>) =
                 ticks.map(|at_ms| self.known_time(at_ms)).partition(|ms| self.is_marked(*ms));
+            // The timetable lacks the ticks of `schedule run`. Whoever names only the time of one asks for it.
+            let manual = self.states.manual_results.find(*range.start());
+            if marked.is_empty() && others.is_empty() && manual.is_some_and(|span| span.is_exact())
+            {
+                others.push(*range.start());
+            }
             // Whoever names only marked ticks asks for them.
             let (ticks, marked) =
                 if others.is_empty() { (marked, 0) } else { (others, marked.len()) };

@@ -34,7 +34,9 @@ pub fn check_rerun(
     {
         let time = instant::rfc3339_local(source.tick_ms, source.offset_s);
         let why = format!("`{id}` was renamed, so a rerun would not count for the tick of `{new}`");
-        return refuse(why, new.as_str(), &format!("--from {time} --to {time}"));
+        let label = schedule_in(view, &new, job)
+            .map_or_else(|| new.to_string(), |(found, position)| found.label(position));
+        return refuse(why, &label, &format!("--from {time} --to {time}"));
     }
 
     let Some((found, position)) = schedule_of(view, job) else { return Ok(()) };
@@ -191,5 +193,77 @@ impl Ticks<'_> {
         let mut usual = definition.params_in(&self.instance(tick, &[])?).into_iter();
         let is_date = |name: &str| definition.day_params(spec).any(|(date, _)| date == name);
         usual.find(|param| is_date(&param.0) && !changed.contains(param))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use model::definition::Timing;
+    use model::{JobDefinition, ScheduleSpec, TaskSpec, Trigger};
+    use proto::record::{DueTick, RunSchedule, command::Kind};
+
+    use super::*;
+    use crate::tests::World;
+    use crate::ticks::Wanted;
+
+    const DAY_MS: u64 = 86_400_000;
+    const TICK_MS: u64 = 20_000 * DAY_MS + 37_404_000;
+
+    /// A job with two daily schedules.
+    fn definition(name: &str, renamed_from: &str) -> JobDefinition {
+        let schedule = |name: &str, expression: &str| ScheduleSpec {
+            name: name.into(),
+            zone: "UTC".into(),
+            ..ScheduleSpec::new(Timing::Cron { expression: expression.into(), seconds: false })
+        };
+        let job = JobSpec {
+            namespace: "default".into(),
+            owner: "ann".into(),
+            name: name.into(),
+            tasks: vec![TaskSpec::new(vec!["true".into()])],
+            ..JobSpec::default()
+        };
+        JobDefinition {
+            schedules: vec![schedule("early", "0 1 * * *"), schedule("late", "0 23 * * *")],
+            renamed_from: renamed_from.into(),
+            ..JobDefinition::new(job)
+        }
+    }
+
+    #[test]
+    fn the_hint_after_a_rename_repeats_a_tick_of_schedule_run() {
+        for exit_code in [4, 0] {
+            let mut world = World::new();
+            world.time_ms = TICK_MS;
+            world.register_as("", &definition("old", ""));
+            let trigger = Trigger::Manual.to_string();
+            world.apply(Kind::RunSchedule(RunSchedule {
+                job: "old".into(),
+                schedule: "early".into(),
+                owner: "ann".into(),
+                tick: Some(DueTick { at_ms: TICK_MS, trigger, ..Default::default() }),
+                ..Default::default()
+            }));
+            let job = world.view().state.run(RunId(1)).unwrap().spec.clone();
+            world.place(1, 0, 0);
+            world.end(1, 0, exit_code);
+            world.register_as("", &definition("new", "old"));
+
+            let view = world.view();
+            let refusal = check_rerun(&view, &world.history, RunId(1), &job).unwrap_err();
+            let time = instant::rfc3339_local(TICK_MS, 0);
+            let command = format!("schedule backfill new:early --from {time} --to {time}");
+            assert!(format!("{refusal:?}").contains(&command), "{refusal:?}");
+
+            let found = FoundJob::find(&view, &JobId::new("default", "new"), None).unwrap();
+            let ticks = Ticks::new(&view, &world.history, &found, 0).unwrap();
+            let select = |from_ms: u64, to_ms: u64| {
+                let selection =
+                    ticks.select(from_ms..=to_ms, Wanted::default(), &[], TICK_MS + DAY_MS);
+                Vec::from_iter(selection.unwrap().ticks.iter().map(|tick| tick.at_ms))
+            };
+            assert_eq!(select(TICK_MS, TICK_MS), [TICK_MS]);
+            assert!(!select(TICK_MS, TICK_MS + DAY_MS).contains(&TICK_MS));
+        }
     }
 }
