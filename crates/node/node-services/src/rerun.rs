@@ -109,7 +109,9 @@ impl Reruns<'_> {
         let mut plan = plan.ok_or_else(|| nothing_to_repeat(id, states))?;
         check_chain(&plan, older.len())?;
         plan.check_array_id()?;
-        system::blocking::in_place(|| plan.check_later_runs(&view, &self.history.unlimited()))?;
+        system::blocking::in_place(|| {
+            plan.check_later_runs(&view, &self.history.unlimited(), &old.spec)
+        })?;
         FileService(self.submissions.files.clone()).refuse_hidden_uploads(&plan, &uploads).await?;
         plan.spec.graph.after = self.dependencies(&view, &old, &plan, key)?;
 

@@ -1,57 +1,61 @@
-//! Refuses a rerun that would bring back a success which a later run of its tick has undone.
+//! Refuses a rerun that would keep a success which a later run of its tick has repeated.
 //!
-//! The state of a tick follows its latest run. If that has rebuilt a table and failed, a rerun of an older run that
-//! keeps the old success of that task would make the tick look done.
+//! If the later run has succeeded, the old result would be written over what was made from the new one. If it has
+//! failed, the old success would make the tick look done, since the state of a tick follows its latest run.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use history::{History, RunFilter, StateSet};
-use model::{Hinted, JobId, JobSpec, Refused, RunId, Source, TaskPosition};
+use history::{ElementRecord, History, RunFilter, StateSet};
+use model::{Hinted, JobId, JobSpec, RangeSet, Refused, RunId, TaskPosition, TaskState};
 
-use super::{Past, Plan};
-use crate::{View, resolve};
+use super::{Plan, is_removed};
+use crate::{Resolved, View, resolve};
 
-/// The unsuccessful runs of a job that are read at once.
+/// The runs of a job that are read at once.
 const PAGE: usize = 100;
 
 impl Plan {
-    /// Checks what it keeps against the latest run of its tick. It reads history, which may take long.
-    pub fn check_later_runs(&self, view: &View, history: &History) -> Result<(), Refused> {
+    /// Checks what it keeps against the later runs of the tick of `old`, the job of the run that it repeats. It reads
+    /// history, which may take long.
+    pub fn check_later_runs(
+        &self,
+        view: &View,
+        history: &History,
+        old: &JobSpec,
+    ) -> Result<(), Refused> {
         let of = RunId(self.rerun.of);
-        let keeps_any = self.kept_successes.iter().any(|kept| !kept.is_empty());
-        if keeps_any && is_outdated(view, &self.spec, of) {
+        if self.kept_successes.iter().all(RangeSet::is_empty) {
+            return Ok(());
+        }
+        if is_outdated(view, &self.spec, of) {
             return Err(Refused::Conflict(Hinted::new(
                 "no results can be kept: a tick that they were built on has run again since, or is stale",
                 format!("`windlass rerun {of}` repeats all tasks"),
             )));
         }
-        let later = if keeps_any { later_run(view, history, &self.spec, of) } else { None };
-        let Some(run) = later else { return Ok(()) };
 
-        let later = resolve(view, history, &run.to_string())?;
-        let live = later.run_in_state(view);
-        let past = Past::new(history);
+        let later_runs = later_runs(view, history, old, of);
+        let Some(latest) = later_runs.last() else { return Ok(()) };
         let tasks = self.spec.tasks.iter().zip(&self.kept_successes);
         let kept = BTreeMap::from_iter(tasks.map(|(task, kept)| (&task.name, kept)));
 
-        for (task, position) in later.spec.tasks.iter().zip(0 as TaskPosition..) {
-            let Some(kept) = kept.get(&task.name).filter(|kept| !kept.is_empty()) else { continue };
-            let ends = match &live {
-                Some(live) => past.final_states_so_far(run, live, position)?,
-                None => past.final_states(&later, position)?,
-            };
-            let mut undone = task.ordinals(None);
-            for (_, ordinals) in ends.iter().filter(|(state, _)| !state.is_unsuccessful()) {
-                ordinals.ranges().for_each(|range| undone.remove_range(range));
-            }
-            if undone.iter().any(|ordinal| kept.contains(ordinal)) {
-                return Err(Refused::Conflict(Hinted::new(
-                    format!(
-                        "the results of `{}` cannot be kept: run {run} has repeated it for the same tick, and it has not succeeded there",
-                        task.name
-                    ),
-                    format!("when run {run} has ended, `windlass rerun --failed {run}` repairs it"),
-                )));
+        for run in later_runs.iter().rev() {
+            let later = resolve(view, history, &run.to_string())?;
+            for (task, position) in later.spec.tasks.iter().zip(0 as TaskPosition..) {
+                if let Some(kept) = kept.get(&task.name).filter(|kept| !kept.is_empty())
+                    && !is_removed(task)
+                    && repeats_any(view, history, &later, position, kept)
+                {
+                    return Err(Refused::Conflict(Hinted::new(
+                        format!(
+                            "the results of `{}` cannot be kept: run {run} has repeated it for the same tick",
+                            task.name
+                        ),
+                        format!(
+                            "rerun tasks of run {latest}, the latest of this tick, or all tasks with `windlass rerun {of}`"
+                        ),
+                    )));
+                }
             }
         }
         Ok(())
@@ -68,25 +72,22 @@ fn is_outdated(view: &View, job: &JobSpec, run: RunId) -> bool {
     is_outdated().unwrap_or(false)
 }
 
-/// The latest run of the job's tick, if it is later than `of` and has not succeeded.
-fn later_run(view: &View, history: &History, job: &JobSpec, of: RunId) -> Option<RunId> {
-    let source = job.source.as_deref()?;
-    let registered = view.state.jobs().get(&JobId::new(&job.namespace, &job.name))?;
-    let schedule = &registered.schedules[registered.position(&source.schedule)?];
+/// The runs of the job's tick after `of`, whether they have ended or not.
+fn later_runs(view: &View, history: &History, job: &JobSpec, of: RunId) -> BTreeSet<RunId> {
+    let mut later = BTreeSet::new();
+    let Some(tick) = job.source.as_deref().filter(|source| source.tick_ms > 0) else {
+        return later;
+    };
 
-    let states = schedule.tick_states();
-    let live = states.runs.iter().filter(|live| !live.is_superseded && !live.is_held);
-    let live = live.filter(|live| live.tick_ms == source.tick_ms).map(|live| RunId(live.run));
-    if let Some(run) = live.max().filter(|run| *run > of) {
-        return Some(run);
+    if let Some(registered) = view.state.jobs().get(&JobId::new(&job.namespace, &job.name))
+        && let Some(position) = registered.position(&tick.schedule)
+    {
+        let states = registered.schedules[position].tick_states();
+        let live = states.runs.iter().filter(|live| live.tick_ms == tick.tick_ms);
+        later.extend(live.map(|live| RunId(live.run)).filter(|run| *run > of));
     }
-    schedule.failed_ticks().find(source.tick_ms)?;
-    latest_failure(history, job, source, of)
-}
 
-fn latest_failure(history: &History, job: &JobSpec, tick: &Source, after: RunId) -> Option<RunId> {
     let filter = RunFilter {
-        states: StateSet::UNSUCCESSFUL,
         name: Some(job.name.clone()),
         namespace: Some(job.namespace.clone()),
         owner: Some(job.owner.clone()),
@@ -96,15 +97,34 @@ fn latest_failure(history: &History, job: &JobSpec, tick: &Source, after: RunId)
         let source = crate::resolve::job(history, *run).ok().and_then(|job| job.source.clone());
         source.is_some_and(|other| other.tick_ms == tick.tick_ms && other.schedule == tick.schedule)
     };
-
     let mut before = RunId::MAX;
-    while before > after {
+    while before > of {
         let page = history.list(&filter, before, PAGE);
-        let mut runs = page.heads.iter().map(|head| head.run).take_while(|run| *run > after);
-        if let Some(run) = runs.find(is_of_tick) {
-            return Some(run);
-        }
-        before = page.next?;
+        let runs = page.heads.iter().map(|head| head.run).take_while(|run| *run > of);
+        later.extend(runs.filter(is_of_tick));
+        let Some(next) = page.next else { break };
+        before = next;
     }
-    None
+    later
+}
+
+/// Whether a run has repeated one of these elements, or still will. It has not repeated those that it has inherited,
+/// or that were canceled before their first attempt.
+fn repeats_any(
+    view: &View,
+    history: &History,
+    later: &Resolved,
+    task: TaskPosition,
+    ordinals: &RangeSet,
+) -> bool {
+    if let Some(live) = later.run_in_state(view)
+        && live.tasks[task as usize].ended_among(ordinals).len() < ordinals.len()
+    {
+        return true;
+    }
+
+    history.elements(later.run, task, ordinals, StateSet::ANY).any(|record| match record {
+        ElementRecord::Ended(_, end) => end.state != TaskState::Canceled,
+        ElementRecord::Attempt(_) | ElementRecord::Damaged(_) => true,
+    })
 }

@@ -362,7 +362,7 @@ fn a_partial_rerun_counts_with_the_failures_that_it_inherits() {
 }
 
 #[test]
-fn a_rerun_keeps_no_success_that_a_later_run_of_its_tick_has_undone() {
+fn a_rerun_keeps_no_success_that_a_later_run_of_its_tick_has_repeated() {
     let node = Home::new().up();
     let build = "{name: build, script: 'until test ! -e slow; do sleep 0.05; done; test ! -e bad'}";
     let tasks = format!("[{build}, {{name: notify, needs: [build], script: 'true'}}]");
@@ -381,6 +381,14 @@ fn a_rerun_keeps_no_success_that_a_later_run_of_its_tick_has_undone() {
 
     std::fs::remove_file(node.home().path().join("bad")).unwrap();
     done(line(&node, "rerun 1/build --wait"));
-    done(line(&node, "rerun 1/notify --wait"));
+    refused(line(&node, "rerun 1/notify"), "run 3 has repeated it");
+
+    // Run 4 only inherits `build`, so run 3 still has its latest result.
+    done(line(&node, "rerun 3/notify --wait"));
+    done(line(&node, "rerun 3/notify --wait"));
+    done(line(&node, "rerun 5/notify --wait"));
+    refused(line(&node, "rerun 1/notify --latest"), "run 3 has repeated it");
+    refused(line(&node, "rerun 1/notify"), "rerun tasks of run 6");
+    done(line(&node, "rerun 1 --wait"));
     assert_eq!(states(&node, "load"), "succeeded");
 }
