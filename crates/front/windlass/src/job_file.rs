@@ -136,11 +136,6 @@ impl JobFile {
         self.text.match_indices(name).any(is_word) || sealed.any(|secret| secret.name == name)
     }
 
-    /// Tells the node that the file's own values of these variables are meant.
-    pub(crate) fn reset_variables(&mut self, names: &[String]) {
-        self.definition.overridden_variables.extend_from_slice(names);
-    }
-
     /// Takes the definition out; its faults can still be shown.
     pub(crate) fn take_definition(&mut self) -> JobDefinition {
         std::mem::take(&mut self.definition)

@@ -71,24 +71,21 @@ pub(crate) struct Environment {
     variables: Vec<(String, String)>,
     /// End an earlier `--env NAME`, and take what the files say
     #[arg(long = "reset-env", value_name = "NAME")]
-    reset_variables: Vec<String>,
+    pub(crate) reset_variables: Vec<String>,
 }
 
 impl Environment {
     /// Reads the files for it. A variable that none of them knows is a typo, or has been renamed.
     pub(crate) fn read(&self, paths: &[PathBuf]) -> Result<Vec<JobFile>, Failure> {
-        let Environment { namespace, variables, reset_variables } = self.clone();
+        let Environment { namespace, variables, .. } = self.clone();
         let options = jobfile::Options { namespace, variables, ..Default::default() };
-        let mut files = JobFile::read_all(paths, &options)?;
+        let files = JobFile::read_all(paths, &options)?;
         for (name, _) in &self.variables {
             if !files.iter().any(|file| file.mentions(name)) {
                 let why = format!("--env: none of these files sets or mentions `{name}`");
                 let hint = "correct the name, apply the whole directory, or add it to the `env` of a job that reads it";
                 return Err(Failure::usage(why).hint(hint));
             }
-        }
-        for file in &mut files {
-            file.reset_variables(&reset_variables);
         }
         Ok(files)
     }
@@ -124,6 +121,8 @@ pub(crate) struct Registration {
     pub(crate) source: Source,
     /// Another owner whose jobs it may replace.
     pub(crate) owner: Option<String>,
+    /// The variables for which an earlier `--env` ends.
+    pub(crate) reset_variables: Vec<String>,
 }
 
 impl Registration {
@@ -166,6 +165,7 @@ impl Registration {
             source: self.source.source.clone().unwrap_or_default(),
             prune: self.source.prune,
             owner: self.owner.clone().unwrap_or_default(),
+            reset_variables: self.reset_variables.clone(),
         };
         match client.jobs().apply_jobs(request).await {
             Ok(answer) => Ok(answer.into_inner()),

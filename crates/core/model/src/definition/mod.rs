@@ -58,7 +58,7 @@ pub struct JobDefinition {
     pub renamed_from: String,
     /// Whether the cluster's default receivers get none of its alerts.
     pub skips_default_receivers: bool,
-    /// The variables that `apply --env` has set in all tasks, and those for which `--reset-env` has chosen the file's.
+    /// The variables that `apply --env` has set in all tasks, for this version or an earlier one.
     pub overridden_variables: Vec<String>,
 }
 

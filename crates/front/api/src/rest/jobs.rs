@@ -61,6 +61,8 @@ pub(super) struct Apply {
     source: Option<String>,
     /// Another owner whose job an operator means to replace. A new job still belongs to the caller.
     owner: Option<String>,
+    /// The variables for which an earlier `apply --env` ends, separated by commas.
+    reset_env: Option<String>,
     /// A human-readable reason.
     reason: Option<String>,
     /// Who makes the request, as `user:NAME`. Only used with the token of the data directory.
@@ -89,11 +91,13 @@ pub(super) async fn apply(
     };
     drop(definition);
 
+    let reset_env = params.reset_env.unwrap_or_default();
     let request = api::ApplyJobsRequest {
         jobs: vec![job],
         source: params.source.unwrap_or_default(),
         prune: false,
         owner: params.owner.unwrap_or_default(),
+        reset_variables: Vec::from_iter(reset_env.split_terminator(',').map(str::to_owned)),
         dry_run: params.dry_run.unwrap_or_default(),
         reason: params.reason.unwrap_or_default(),
         actor: params.actor.unwrap_or_default(),

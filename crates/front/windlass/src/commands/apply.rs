@@ -50,8 +50,14 @@ pub(crate) async fn execute(args: Args, target: Target) -> Result<u8, Failure> {
     source.check(&files)?;
     let files = environment.read(&files)?;
     let mut client = Client::connect(&target).await?;
-    let mut registration =
-        Registration { if_version, reason, source, owner, ..Registration::default() };
+    let mut registration = Registration {
+        if_version,
+        reason,
+        source,
+        owner,
+        reset_variables: environment.reset_variables,
+        ..Registration::default()
+    };
     registration.add(&mut client, &files).await?;
     let applied = registration.send_and_prune(&client).await;
     let ApplyJobsResponse { jobs, removed } =

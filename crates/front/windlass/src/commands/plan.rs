@@ -51,8 +51,13 @@ async fn plan(args: Args, target: Target) -> Result<u8, Failure> {
     let files = args.environment.read(&args.files)?;
     let mut client = Client::connect(&target).await?;
     let source = args.environment.source(args.source);
-    let mut registration =
-        Registration { dry_run: true, source, owner: args.owner, ..Registration::default() };
+    let mut registration = Registration {
+        dry_run: true,
+        source,
+        owner: args.owner,
+        reset_variables: args.environment.reset_variables,
+        ..Registration::default()
+    };
     registration.add(&mut client, &files).await?;
     let planned = registration.send_and_prune(&client).await;
     let ApplyJobsResponse { jobs: planned, removed } =
@@ -75,7 +80,9 @@ fn text(job: &AppliedJob, shown: &json::AppliedJob) -> String {
         version if !job.changed => format!("no change to version {version}"),
         1 => "would be registered".to_owned(),
         version if changes.is_empty() => {
-            format!("would be version {version}, with another author, source or other secrets")
+            format!(
+                "would be version {version}, with another author, source, `--env` or other secrets"
+            )
         }
         version => format!("would be version {version}"),
     };

@@ -64,16 +64,21 @@ pub struct Jobs<'a> {
 
 impl Jobs<'_> {
     /// Registers jobs, all or none. Without an author it only tells what would change. The field of
-    /// each fault begins with the position of its job: `jobs[0].`.
+    /// each fault begins with the position of its job: `jobs[0].`. `reset_variables` are those of
+    /// `--reset-env`.
     pub async fn apply(
         &self,
         mut jobs: Vec<JobToApply>,
+        reset_variables: &[String],
         author: Option<Author>,
     ) -> Result<Vec<api::AppliedJob>, Refused> {
         let Submissions { state, committer, admission, .. } = self.submissions;
         let view = state.view().await?;
         let mut zones = Zones::default();
-        self.check(&view, &jobs, &mut zones).await?;
+        self.check(&view, &jobs, reset_variables, &mut zones).await?;
+        for job in &mut jobs {
+            overrides::inherit(&view, &mut job.definition, reset_variables);
+        }
         check_waits(&view, &jobs)?;
         let definitions = Vec::from_iter(jobs.iter().map(|job| &job.definition));
         in_place(|| view.state.check_renames(&definitions)).map_err(Refused::invalid)?;
@@ -183,9 +188,11 @@ impl Jobs<'_> {
         &self,
         view: &View,
         jobs: &[JobToApply],
+        reset_variables: &[String],
         zones: &mut Zones,
     ) -> Result<(), Refused> {
-        let escaped = overrides::escaped(view, jobs.iter().map(|job| &job.definition));
+        let escaped =
+            overrides::escaped(view, jobs.iter().map(|job| &job.definition), reset_variables);
         let mut all = Vec::new();
         let mut ids = BTreeSet::new();
         for (at, JobToApply { definition, .. }) in jobs.iter().enumerate() {
@@ -233,8 +240,6 @@ impl Jobs<'_> {
         let mut compared = definition.clone();
         compared.job.remove_attributes(|_| true);
         compared.job.narrowing = Default::default();
-        // The file that `job show` prints has the same values without `--env`.
-        compared.overridden_variables.clear();
         let compared = proto::encode_definition(&compared);
         let mut digest = Sha256::digest(&compared).to_vec();
         if secrets::has_unsealed(&definition.job) {

@@ -9,10 +9,11 @@ use query::View;
 use query::jobs::FoundJob;
 
 /// For each job, a fault if it would escape a variable of its registered version or, if it is new, of the jobs
-/// beside it.
+/// beside it. The variables in `reset` may have any value.
 pub(super) fn escaped<'a>(
     view: &View,
     definitions: impl Iterator<Item = &'a JobDefinition>,
+    reset: &[String],
 ) -> Vec<Option<Fault>> {
     let registered = LazyCell::new(|| {
         let versions = view.state.jobs().iter().map(|(_, job)| job.current());
@@ -21,7 +22,7 @@ pub(super) fn escaped<'a>(
     });
     let of_job = |definition: &JobDefinition| {
         if let Some(before) = FoundJob::before(view, definition) {
-            let name = changed(&before.definition, definition).next()?;
+            let name = changed(&before.definition, definition, reset).next()?;
             return Some(fault(&before.definition, name, "would lose that value"));
         }
 
@@ -31,11 +32,22 @@ pub(super) fn escaped<'a>(
                 || sealed.any(|one| one.name == **name)
         };
         registered.iter().filter(|other| is_beside(other, definition)).find_map(|other| {
-            let name = changed(other, definition).find(is_set)?;
+            let name = changed(other, definition, reset).find(is_set)?;
             Some(fault(other, name, "this new job would have another value"))
         })
     };
     definitions.map(of_job).collect()
+}
+
+/// Lets a definition that has not escaped a variable go on guarding it. The file that `job show` prints has the values
+/// without the flags, so the guard would otherwise end with a return to an earlier version.
+pub(super) fn inherit(view: &View, definition: &mut JobDefinition, reset: &[String]) {
+    let mut names = BTreeSet::from_iter(definition.overridden_variables.iter().cloned());
+    if let Some((_, before)) = view.state.jobs().before(definition) {
+        let earlier = before.current().overridden_variables.iter();
+        names.extend(earlier.filter(|name| !reset.contains(name)).cloned());
+    }
+    definition.overridden_variables = Vec::from_iter(names);
 }
 
 /// Whether a new job joins the environment of a registered one.
@@ -50,9 +62,14 @@ fn is_beside(other: &JobDefinition, new: &JobDefinition) -> bool {
 }
 
 /// The variables that `old` has from a flag, and that have other values in `new` without one.
-fn changed<'a>(old: &'a JobDefinition, new: &'a JobDefinition) -> impl Iterator<Item = &'a String> {
+fn changed<'a>(
+    old: &'a JobDefinition,
+    new: &'a JobDefinition,
+    reset: &'a [String],
+) -> impl Iterator<Item = &'a String> {
     old.overridden_variables.iter().filter(move |name| {
-        !new.overridden_variables.contains(name) && values(old, name) != values(new, name)
+        let has_flag = new.overridden_variables.contains(name) || reset.contains(name);
+        !has_flag && values(old, name) != values(new, name)
     })
 }
 

@@ -42,6 +42,7 @@ impl Service {
             source,
             prune,
             owner: named_owner,
+            reset_variables,
         } = request;
         caller.require_role(Role::Submitter, "apply a job")?;
         let because = caller.cause(&actor, reason)?;
@@ -72,7 +73,7 @@ impl Service {
         let author = (!dry_run)
             .then(|| Author { because: because.clone(), is_operator: caller.may_change_all() });
         let handle = self.handle_for(caller);
-        let mut jobs = handle.jobs().apply(jobs, author).await?;
+        let mut jobs = handle.jobs().apply(jobs, &reset_variables, author).await?;
         for (job, warning) in jobs.iter_mut().zip(warnings) {
             job.warnings.extend(warning);
         }

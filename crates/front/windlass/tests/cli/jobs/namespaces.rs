@@ -104,8 +104,19 @@ fn an_apply_that_forgets_a_variable_is_refused() {
     refused(staging("--env DTA=test"), "none of these files sets or mentions `DTA`");
     assert_eq!(done(line(&node, "run staging/load")), "test\n");
 
+    write(&node, "load.yaml", "name: load\nenv: {DATA: real}\ntasks: [{script: echo new $DATA}]");
+    done(staging("--env DATA=test"));
+    write(&node, "first.yaml", &done(line(&node, "job show staging/load@1")));
+    assert!(done(line(&node, "apply first.yaml")).contains("version 3"));
+    refused(staging(""), "`staging/load` was applied with `--env DATA=…`");
+
     done(staging("--env DATA=real"));
     assert!(done(staging("")).contains("unchanged"));
+
+    // The file has the value already, and from now on it alone decides.
+    done(staging("--reset-env DATA"));
+    write(&node, "load.yaml", "name: load\nenv: {DATA: other}\ntasks: [{script: echo $DATA}]");
+    done(staging(""));
 }
 
 #[test]
