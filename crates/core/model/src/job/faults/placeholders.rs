@@ -171,7 +171,7 @@ fn unknown_name(task: &TaskSpec) -> Option<String> {
     let advice = if !names.is_empty() {
         format!("the names are {}", names.join(", "))
     } else if unknown == WHOLE {
-        "`--replace {item}` fills it in".to_owned()
+        replace_advice(task, "{item}")
     } else if task.items.is_none_or(|items| items.kind == ItemsKind::Json) {
         format!("`--fields {unknown}` fills it in")
     } else {
@@ -180,6 +180,16 @@ fn unknown_name(task: &TaskSpec) -> Option<String> {
     Some(format!(
         "`{{{unknown}}}` would not be filled in; {advice}. Braces that are meant as text stay within a script of `sh -c`"
     ))
+}
+
+/// How to have a text replaced by the item. Only a job file has `each`; a list may come from a flag or from a file.
+fn replace_advice(task: &TaskSpec, text: &str) -> String {
+    let field = format!("`process: {{replace: \"{text}\"}}`");
+    if task.graph.each.is_some() {
+        format!("{field} fills it in")
+    } else {
+        format!("`--replace {text}` fills it in, or {field} in a job file")
+    }
 }
 
 /// Whether braces that stay as they are may be meant as text, since the task gets its item in another way.
@@ -198,7 +208,7 @@ fn empty_braces(task: &TaskSpec) -> Option<String> {
     arguments(task).find(|word| word.contains("{}"))?;
     let advice = match task.sweep.names().next() {
         Some(name) => format!("write `{{{name}}}`"),
-        None => "`--replace {}` fills it in".to_owned(),
+        None => replace_advice(task, "{}"),
     };
     Some(format!(
         "`{{}}` would not be filled in; {advice}. Braces that are meant as text stay within a script of `sh -c`"
@@ -216,7 +226,7 @@ fn numbered_braces(task: &TaskSpec) -> Option<String> {
     arguments(task).find(|word| is_first_column(word) && !word.contains("{0}"))?;
     let names = Vec::from_iter(task.sweep.names().take(10).map(|name| format!("`{{{name}}}`")));
     let advice = if names.is_empty() {
-        "`--replace {1}` fills it in".to_owned()
+        replace_advice(task, "{1}")
     } else {
         format!("values go by name: write {}", names.join(", "))
     };
@@ -423,5 +433,13 @@ mod tests {
         check(&task, "`--replace {item}` fills it in");
         task.process.replace = "{item}".into();
         check(&task, "");
+    }
+
+    #[test]
+    fn the_advice_for_a_fan_out_names_the_field_of_the_job_file() {
+        let mut task = TaskSpec::new(vec!["echo".into(), "{}".into()]);
+        let each = crate::job::graph::Each { task: "list".into(), parallel_max: 0 };
+        task.graph.each = Some(Box::new(each));
+        check(&task, "; `process: {replace: \"{}\"}` fills it in");
     }
 }
