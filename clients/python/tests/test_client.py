@@ -60,6 +60,15 @@ def test_a_sweep_is_repaired_with_a_new_file_and_its_rows_name_the_artifacts(cli
     assert (Path("best/of/all").read_text(), Path("model").read_text()) == ("old\n", "new\n")
 
 
+def test_artifacts_are_read_through_links(client):
+    script = "mkdir ck; printf 3 > ck/e3.pt; ln -s ck/e3.pt best.pt; ln -s ck latest"
+    run = client.submit(["sh", "-c", script], artifacts=["ck", "best.pt", "latest"])
+    assert run.wait()
+    assert [run.read("best.pt"), run.read("latest/e3.pt")] == [b"3", b"3"]
+    with pytest.raises(Refused, match="`ck` is a directory(.|\\n)*windlass artifact get"):
+        run.download("ck", "saved")
+
+
 def test_a_download_replaces_no_local_work(client):
     Path("out").write_text("earlier")
     run = client.submit(["sh", "-c", "printf $WINDLASS_INDEX > out"], array="1-2", artifacts=["out"])

@@ -78,9 +78,13 @@ impl FileService {
         self.with(move |files| Ok(files.load(id)?.tree)).await
     }
 
-    /// The entry of a tree with this path.
+    /// The entry of a tree that this path leads to. It is a link only if the tree lacks its target.
     pub async fn entry(&self, id: Hash, path: Vec<u8>) -> Result<Option<Entry>, Refused> {
-        self.with(move |files| Ok(files.load_shared(id)?.tree.get(&path).cloned())).await
+        self.with(move |files| {
+            let stored = files.load_shared(id)?;
+            Ok(stored.tree.follow(&path).or(stored.tree.get(&path)).cloned())
+        })
+        .await
     }
 
     /// The entries of a tree, if all of its files can still be read.

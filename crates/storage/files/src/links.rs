@@ -1,4 +1,5 @@
-//! Replaces links among artifacts by copies of what they lead to, where that would be lost with the attempt.
+//! Follows links among artifacts, and replaces them by copies of what they lead to, where that would be lost with the
+//! attempt.
 //!
 //! A copy arrives wherever the link would have. Keeping the target at its own path would write a file that nobody has
 //! asked for, and fail for `--get out=results`.
@@ -8,7 +9,7 @@ use std::collections::BTreeMap;
 use crate::beneath::{join, split};
 use crate::error::Error;
 use crate::left_out::LeftOut;
-use crate::tree::{Entry, Tree};
+use crate::tree::{self, Entry, Tree};
 
 /// As in Linux.
 const LINKS_MAX: usize = 40;
@@ -22,9 +23,8 @@ pub(crate) fn resolve(
     link: &[u8],
     read: impl Fn(&[u8]) -> Option<Vec<u8>>,
 ) -> Option<(Vec<Vec<u8>>, Vec<u8>)> {
-    let (parent, name) = split(link);
-    let mut at = parent.to_vec();
-    let mut names = vec![name.to_vec()];
+    let mut at = Vec::new();
+    let mut names = Vec::from_iter(link.rsplit(|byte| *byte == b'/').map(<[u8]>::to_vec));
     let mut links = Vec::new();
     while let Some(name) = names.pop() {
         match &name[..] {
@@ -46,6 +46,19 @@ pub(crate) fn resolve(
         }
     }
     Some((links, at))
+}
+
+impl Tree {
+    /// The file or directory that a path leads to, through the links of this tree.
+    pub fn follow(&self, path: &[u8]) -> Option<&Entry> {
+        tree::check(path, &Entry::Dir).ok()?;
+        let read = |path: &[u8]| match self.get(path) {
+            Some(Entry::Link(text)) => Some(text.clone()),
+            _ => None,
+        };
+        let (_, target) = resolve(path, read)?;
+        self.get(&target)
+    }
 }
 
 /// The named entries of `all`, with a copy of each of the `targets` in the place of its link.
@@ -74,4 +87,34 @@ pub(crate) fn with_copies(
         }
     }
     Ok(tree)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_path_is_followed_through_links_within_the_tree() {
+        let file = Entry::File { is_executable: false, bytes: 0, chunks: Vec::new() };
+        let mut tree = Tree::default();
+        tree.insert(b"ck/e3.pt", file.clone()).unwrap();
+        let links = [
+            ("best.pt", "ck/e3.pt"),
+            ("latest", "ck"),
+            ("ck/again", "../best.pt"),
+            ("dangling", "ck/e4.pt"),
+            ("loop", "loop"),
+        ];
+        for (path, text) in links {
+            tree.insert(path.as_bytes(), Entry::Link(text.as_bytes().to_vec())).unwrap();
+        }
+
+        for path in ["ck/e3.pt", "best.pt", "latest/e3.pt", "latest/again"] {
+            assert_eq!(tree.follow(path.as_bytes()), Some(&file), "{path}");
+        }
+        assert_eq!(tree.follow(b"latest"), Some(&Entry::Dir));
+        for path in ["dangling", "loop", "../best.pt", "/best.pt", "latest/../../best.pt", ""] {
+            assert_eq!(tree.follow(path.as_bytes()), None, "{path}");
+        }
+    }
 }

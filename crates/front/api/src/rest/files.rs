@@ -13,7 +13,7 @@ use futures::StreamExt;
 use http::StatusCode;
 use http::header::{CONTENT_DISPOSITION, CONTENT_LENGTH, CONTENT_TYPE};
 use json::Artifacts;
-use model::Missing;
+use model::{Hinted, Missing};
 use node_services::{FileService, Refused};
 use serde::Deserialize;
 use utoipa::openapi::schema::AdditionalProperties;
@@ -235,16 +235,12 @@ pub(super) async fn download(
     id: Id,
     Params(Wanted { path, select }): Params<Wanted>,
 ) -> Result<Response, Problem> {
-    let artifacts = rest.service.artifacts_of(&caller, &id.select(select.as_deref())).await?;
+    let id = id.select(select.as_deref());
+    let artifacts = rest.service.artifacts_of(&caller, &id).await?;
     let files = rest.service.handle.files();
-    let Some(Entry::File { bytes, chunks, .. }) =
-        files.entry(artifacts.tree, path.clone().into_bytes()).await?
-    else {
-        return Err(Refused::not_found(
-            Missing::File,
-            format!("there is no file `{path}` among the artifacts"),
-        )
-        .into());
+    let (bytes, chunks) = match files.entry(artifacts.tree, path.clone().into_bytes()).await? {
+        Some(Entry::File { bytes, chunks, .. }) => (bytes, chunks),
+        other => return Err(not_a_file(&id, &path, other.as_ref()).into()),
     };
     files.require(chunks.clone()).await?;
     let mut content = Box::pin(futures::stream::iter(chunks).then(move |hash| {
@@ -257,4 +253,28 @@ pub(super) async fn download(
     // A browser must never show what a task has written as a page of this node.
     let kind = [(CONTENT_TYPE, "application/octet-stream"), (CONTENT_DISPOSITION, "attachment")];
     Ok((kind, [(CONTENT_LENGTH, bytes)], body).into_response())
+}
+
+/// Why `path` cannot be downloaded from the artifacts of `id`, which have `found` there.
+fn not_a_file(id: &str, path: &str, found: Option<&Entry>) -> Refused {
+    let why = match found {
+        Some(Entry::Dir) => Hinted::new(
+            format!("`{path}` is a directory among the artifacts"),
+            format!(
+                "ask for each file in it, as in `{path}/NAME`, or fetch all with `windlass artifact get '{id}'`"
+            ),
+        ),
+        Some(Entry::Link(target)) => Hinted::new(
+            format!(
+                "`{path}` is a link to `{}`, which is not among the artifacts",
+                String::from_utf8_lossy(target)
+            ),
+            "name its target in `artifacts` too",
+        ),
+        _ => Hinted::new(
+            format!("there is no file `{path}` among the artifacts"),
+            format!("`windlass artifact ls '{id}'` lists them"),
+        ),
+    };
+    Refused::not_found(Missing::File, why)
 }
