@@ -15,7 +15,7 @@ use query::{HistoryReader, Resolved, View, ticks};
 
 use super::files::FileService;
 use super::rerun_chains;
-use super::rerun_uploads::{self, has_uploads_per_element};
+use super::rerun_uploads::has_uploads_per_element;
 use super::submit::{Origin, Submissions, Submitted};
 
 /// What is different in a rerun.
@@ -130,7 +130,8 @@ impl Reruns<'_> {
             }
         }
         let mut warnings = warnings(&view, &plan, has_old_files);
-        warnings.extend(rerun_uploads::warning(&plan, &uploads));
+        let files = FileService(self.submissions.files.clone());
+        warnings.extend(files.warning_of_old_uploads(&plan, uploads).await?);
 
         let job_id = JobId::new(&plan.spec.namespace, &plan.spec.name);
         let spec =

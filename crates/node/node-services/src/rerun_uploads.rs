@@ -7,8 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
+use std::sync::Arc;
 
-use files::{ChunkReader, Entry, Error, Hash, Sink, Tree};
+use files::{ChunkReader, Entry, Error, Hash, Sink, StoredTree, Tree};
 use model::job::normal_path;
 use model::{Hinted, JobSpec, Refused, TaskFiles, TaskSpec, Upload};
 use node_cluster::files::Files;
@@ -74,6 +75,44 @@ impl FileService {
                 "`windlass run` takes the changed files; to repeat with the old ones, upload only the other paths",
             ))),
         }
+    }
+
+    /// Names the inputs of the repeated tasks that stay as they were, although there are `new` uploads.
+    pub(crate) async fn warning_of_old_uploads(
+        &self,
+        plan: &Plan,
+        new: Vec<Upload>,
+    ) -> Result<Option<String>, Refused> {
+        if new.is_empty() {
+            return Ok(None);
+        }
+
+        let mut names = BTreeSet::new();
+        // The tasks of a graph often have the same uploads.
+        let mut lists: BTreeSet<Vec<Upload>> = BTreeSet::new();
+        for (task, rerun) in plan.spec.tasks.iter().zip(&plan.rerun.tasks) {
+            if rerun.ordinals.is_empty() {
+                continue;
+            }
+            if task.items.is_some() {
+                names.insert("the list or table of the elements".to_owned());
+            }
+            let (own, common): (Vec<Upload>, Vec<Upload>) =
+                task.files.uploads.iter().cloned().partition(|old| task.is_per_element(old));
+            if own.iter().any(|old| !is_among(old, &new)) {
+                names.insert("the files of single elements".to_owned());
+            }
+            lists.insert(common);
+        }
+
+        self.with(move |files| {
+            let read = |upload: &Upload| files.load_shared(upload.tree?).ok();
+            for uploads in &lists {
+                names.extend(names_of_old(uploads, &new, read));
+            }
+            Ok(warning(names))
+        })
+        .await
     }
 }
 
@@ -169,30 +208,38 @@ fn load(files: &Files, upload: &Upload) -> Result<Tree, Error> {
     Ok(stored.tree)
 }
 
-/// Names the inputs of the repeated tasks that stay as they were, although there are `new` uploads.
-pub(crate) fn warning(plan: &Plan, new: &[Upload]) -> Option<String> {
-    if new.is_empty() {
-        return None;
-    }
+/// Names those of a task's `uploads` from which it gets old content. `read` returns a tree, if that is still stored.
+fn names_of_old(
+    uploads: &[Upload],
+    new: &[Upload],
+    read: impl Fn(&Upload) -> Option<Arc<StoredTree>>,
+) -> Vec<String> {
+    // The paths do not tell: the outer upload may exclude what the inner one names.
+    let has_all = |outer: &Upload, inner: &Upload| {
+        let (Some(outer), Some(inner)) = (read(outer), read(inner)) else { return false };
+        inner.tree.entries().all(|(path, _)| outer.tree.get(path).is_some())
+    };
 
-    let mut names = BTreeSet::new();
-    let tasks = plan.spec.tasks.iter().zip(&plan.rerun.tasks);
-    for (task, _) in tasks.filter(|(_, rerun)| !rerun.ordinals.is_empty()) {
-        if task.items.is_some() {
-            names.insert("the list or table of the elements".to_owned());
+    let mut names = Vec::new();
+    for (at, old) in uploads.iter().enumerate().filter(|(_, old)| !is_among(old, new)) {
+        let later = &uploads[at + 1..];
+        if later.iter().any(|outer| is_part_of(old, outer) && has_all(outer, old)) {
+            continue;
         }
-        for old in
-            task.files.uploads.iter().filter(|old| new.iter().all(|one| one.path != old.path))
-        {
-            names.insert(if task.is_per_element(old) {
-                "the files of single elements".to_owned()
-            } else if new.iter().any(|one| is_part_of(one, old)) {
-                format!("the rest of `{}`", old.path)
-            } else {
-                format!("`{}`", old.path)
-            });
-        }
+        names.push(if new.iter().any(|one| is_part_of(one, old)) {
+            format!("the rest of `{}`", old.path)
+        } else {
+            format!("`{}`", old.path)
+        });
     }
+    names
+}
+
+fn is_among(upload: &Upload, others: &[Upload]) -> bool {
+    others.iter().any(|other| other.path == upload.path)
+}
+
+fn warning(names: BTreeSet<String>) -> Option<String> {
     if names.is_empty() {
         return None;
     }
@@ -228,4 +275,26 @@ fn is_part_of(inner: &Upload, outer: &Upload) -> bool {
 /// The path of an upload, if it is the same where it was read and in the task's directory.
 fn plain_path(upload: &Upload) -> Option<String> {
     if upload.path.contains('=') { None } else { normal_path(&upload.path) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_old_upload_is_named_only_if_the_task_still_gets_something_of_it() {
+        let upload = |path: &str| Upload { path: path.to_owned(), ..Upload::default() };
+        let read = |upload: &Upload| {
+            let path = if upload.path == "." { "d/a.csv" } else { upload.path.as_str() };
+            let file = Entry::File { is_executable: false, bytes: 0, chunks: Vec::new() };
+            let mut tree = Tree::default();
+            tree.insert(path.as_bytes(), file).unwrap();
+            Some(Arc::new(tree.store().unwrap()))
+        };
+        let names = |paths: [&str; 2]| names_of_old(&paths.map(upload), &[upload("d")], read);
+
+        assert_eq!(names(["d/a.csv", "."]), ["the rest of `.`"]);
+        assert_eq!(names(["d/excluded.csv", "."]), ["`d/excluded.csv`", "the rest of `.`"]);
+        assert_eq!(names([".", "d/a.csv"]), ["the rest of `.`", "`d/a.csv`"]);
+    }
 }
