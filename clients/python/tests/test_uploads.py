@@ -7,7 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from windlass import Executor, WindlassError
+from windlass import Executor, WindlassError, upload
+from windlass.excluded.select import Selector
 
 #: `files` makes empty files, and `rules FILE …` a file of lines.
 HELPERS = r"""set -ef
@@ -73,6 +74,30 @@ def test_the_same_files_are_sent_as_by_the_command_line(client, windlass, projec
         assert sorted(printed.decode().splitlines()) == sorted(expected), path
 
 
+def test_links_stay_links_that_lead_to_the_same_files():
+    make("""files cfg/a; rules .windlassignore hidden; ln -s cfg hidden; ln -s cfg dir; ln -s ../dir/a cfg/b
+        ln -s cfg/b chain; ln -s "$PWD/cfg/a" absolute; ln -s hidden/a detour""")
+    files = upload.gather(".", Path("to"), Selector(), warns=False)
+    assert {name: one.target for name, one in files.items() if isinstance(one, upload.Link)} == {
+        "to/dir": "cfg",
+        "to/cfg/b": "../dir/a",
+        "to/chain": "cfg/b",
+        "to/absolute": "cfg/a",
+        "to/detour": "cfg/a",
+    }
+
+
+def test_a_rerun_gets_new_content_through_a_link(client):
+    make("rules cfg/a.json old; ln -s cfg/a.json config.json")
+    run = client.submit(["cp", "config.json", "used"], files=["."])
+    assert run.wait()
+    make("rules cfg/a.json new")
+    with pytest.warns(UserWarning, match="the rest of"):
+        again = run.rerun(files=["cfg"])
+    assert again.wait()
+    assert again.read("used") == b"new\n"
+
+
 def test_an_executor_leaves_out_what_git_ignores():
     make("git init -q; rules .gitignore .env; files .env lab.py")
     with Executor(files=["."]) as pool:
@@ -84,6 +109,8 @@ def test_an_executor_leaves_out_what_git_ignores():
     ("script", "problem"),
     [
         ("rules .gitignore .env; files .env; ln -s .env settings", "not to a file that is uploaded"),
+        ("ln -s .. above", "not to a file that is uploaded"),
+        ("ln -s loop loop", "not to a file that is uploaded"),
         (r"printf 'x\0\n\0' > .gitignore", "line 1 is not text"),
         ("rules .windlassignore a '[z-a]'", "line 2 is not a pattern"),
     ],

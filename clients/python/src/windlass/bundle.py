@@ -15,7 +15,7 @@ from .errors import WindlassError
 from .excluded.select import Selector
 from .target import StrPath
 from .transport import Transport
-from .upload import Files, destination, gather, upload
+from .upload import Files, Link, destination, gather, upload
 
 #: A cluster that is short of space keeps an unused upload for 15 minutes.
 UPLOAD_SECONDS = 600
@@ -50,7 +50,7 @@ class Bundle:
         self._selector = Selector()
         self._has_warned = False
         self._lock = threading.RLock()
-        self._files: dict[str, Path] = {}
+        self._files: dict[str, Path | Link] = {}
         self._stamps: list[object] = []
         self._version = 0
         self._uploaded: tuple[float, dict[str, str]] | None = None
@@ -59,7 +59,7 @@ class Bundle:
     def version(self) -> int:
         """A number that grows when a file is edited, added or removed."""
         with self._lock:
-            files: dict[str, Path] = {}
+            files: dict[str, Path | Link] = {}
             for root, to in self._given:
                 files |= gather(root, to, self._selector, warns=not self._has_warned)
             self._has_warned = True
@@ -94,7 +94,9 @@ class Bundle:
             return earlier
 
 
-def _stamp(path: Path) -> object:
+def _stamp(path: Path | Link) -> object:
+    if isinstance(path, Link):
+        return path.target
     with contextlib.suppress(OSError):
         status = path.stat()
         return status.st_ino, status.st_size, status.st_mtime_ns

@@ -4,6 +4,7 @@ import json
 import os
 import secrets
 from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, NoReturn
 
@@ -16,8 +17,17 @@ from .transport import Request, Transport
 
 PIECE_BYTES = 1 << 20
 
+
+@dataclass(frozen=True)
+class Link:
+    """A symbolic link within an uploaded directory."""
+
+    #: Relative, and with forward slashes.
+    target: str
+
+
 #: The files of an upload by their paths in the directory of a task.
-Files = Mapping[str, Path | bytes]
+Files = Mapping[str, Path | Link | bytes]
 
 
 def destination(given: StrPath) -> Path:
@@ -28,7 +38,7 @@ def destination(given: StrPath) -> Path:
 
 def gather(
     root: StrPath, to: Path, selector: Selector, warns: bool = True, named: Iterable[StrPath] = ()
-) -> dict[str, Path]:
+) -> dict[str, Path | Link]:
     """The file, or the files of the directory that are not excluded, by where they go.
 
     What is `named` is uploaded too, so it does not count as left out.
@@ -51,16 +61,42 @@ def gather(
     if warns and (what := summary(top, left_out)):
         notices.warn(f"the upload of `{given}` leaves out {what}; see `windlass help files`")
 
-    # A link is sent as its file, which must not be one that has to stay here.
-    sent = {entry.path for entry in entries if entry.is_file(follow_symlinks=False)}
-    for link in (entry.path for entry in entries if entry.is_symlink()):
-        if os.path.realpath(link) not in sent:
+    links = _links(Path(top), entries)
+    start = len(os.path.join(top, ""))
+    return {
+        (to / one.path[start:]).as_posix(): links.get(one.path) or Path(one.path)
+        for one in entries
+        if one.is_symlink() or one.is_file()
+    }
+
+
+def _links(top: Path, entries: list[os.DirEntry[str]]) -> dict[str, Link]:
+    """The links among the entries, which must lead to what is sent too."""
+    paths = [Path(entry.path) for entry in entries if entry.is_symlink()]
+    if not paths:
+        return {}
+    sent = {Path(entry.path) for entry in entries if entry.is_symlink() or entry.is_file()}
+    sent |= {above for path in sent for above in path.parents[: len(path.parts) - len(top.parts)]}
+
+    def arrives(path: Path) -> bool:
+        if not path.is_relative_to(top):
+            return False
+        steps = [path, *path.parents][: len(path.parts) - len(top.parts)]
+        return all(Path(os.path.realpath(step.parent), step.name) in sent for step in steps)
+
+    links = {}
+    for path in paths:
+        real = Path(os.path.realpath(path))
+        if real not in sent or not path.exists():
             raise WindlassError(
-                f"cannot upload `{link}`: the link is not to a file that is uploaded with it; "
+                f"cannot upload `{path}`: the link is not to a file that is uploaded with it; "
                 "exclude it in `.windlassignore`, and if the task needs it, name it in `files`"
             )
-    start = len(os.path.join(top, ""))
-    return {(to / one.path[start:]).as_posix(): Path(one.path) for one in entries if one.is_file()}
+        # A link on the way is kept if possible, since a rerun may change it.
+        written = Path(os.path.normpath(path.parent / os.readlink(path)))
+        target = written if arrives(written) and Path(os.path.realpath(written)) == real else real
+        links[os.fspath(path)] = Link(Path(os.path.relpath(target, path.parent)).as_posix())
+    return links
 
 
 def upload(transport: Transport, files: Files) -> dict[str, str]:
@@ -103,6 +139,8 @@ def uploaded(transport: Transport, paths: Iterable[Any]) -> list[Any]:
 def _form(files: Files, boundary: str) -> Iterator[bytes]:
     for name, content in files.items():
         kind = "executable" if isinstance(content, Path) and os.access(content, os.X_OK) else "file"
+        if isinstance(content, Link):
+            kind, content = "link", os.fsencode(content.target)
         head = f'--{boundary}\r\ncontent-disposition: form-data; name="{kind}"; filename="{name}"\r\n\r\n'
         yield head.encode()
         yield from _read(content) if isinstance(content, Path) else [content]

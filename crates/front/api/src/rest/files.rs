@@ -31,7 +31,9 @@ const PIECE_TIMEOUT: Duration = Duration::from_secs(30);
 pub(super) const FORM_BYTES_MAX: usize = 1 << 30;
 
 /// The names that the parts of the form may have, each any number of times.
-const PARTS: [&str; 2] = ["file", "executable"];
+const PARTS: [&str; 3] = ["file", "executable", "link"];
+/// The limit of Linux for the target of a link.
+const TARGET_BYTES_MAX: usize = 4095;
 
 /// Describes the form.
 struct Form;
@@ -53,7 +55,8 @@ impl PartialSchema for Form {
 /// Upload files
 ///
 /// Each part of the form is a file, whose `filename` is its path in the directory of a task. Parts
-/// are named `file`, or `executable` if they may be executed. A form has at most 1 GiB. A job names the result in `files`.
+/// are named `file`, or `executable` if they may be executed. A part named `link` is a symbolic link, and
+/// contains its relative target. A form has at most 1 GiB. A job names the result in `files`.
 #[utoipa::path(post, path = "/v1/files", tag = "files", operation_id = "upload_files",
     request_body(content = inline(Form), content_type = "multipart/form-data", description = "The files"),
     responses((status = 201, description = "Enough control nodes have the files on disk", body = json::Tree),
@@ -75,10 +78,15 @@ pub(super) async fn upload(
     let mut files = FormFiles::new(&rest, &caller);
     while let Some(mut part) = in_time(form.next_field()).await? {
         if part.file_name().is_none() || !part.name().is_some_and(|name| PARTS.contains(&name)) {
-            let problem = "each part must be named `file` or `executable`, and have a `filename`";
+            let problem =
+                "each part must be named `file`, `executable` or `link`, and have a `filename`";
             return Err(Refused::invalid(problem).into());
         }
-        files.add(&mut part).await?;
+        if part.name() == Some("link") {
+            files.add_link(&mut part).await?;
+        } else {
+            files.add(&mut part).await?;
+        }
     }
     let kept = proto::job::Artifacts::from(files.keep().await?);
     Ok((StatusCode::CREATED, Json(json::Tree::from(&kept))).into_response())
@@ -104,9 +112,27 @@ impl FormFiles {
 
     /// Adds a part under its `filename`.
     pub(super) async fn add(&mut self, part: &mut Field<'_>) -> Result<(), Problem> {
+        let entry = self.batch.read(part).await?;
+        self.insert(part, entry)
+    }
+
+    /// The same for a part that contains the target of a link.
+    async fn add_link(&mut self, part: &mut Field<'_>) -> Result<(), Problem> {
+        let mut target = Vec::new();
+        while let Some(piece) = in_time(part.chunk()).await? {
+            if target.len() + piece.len() > TARGET_BYTES_MAX {
+                return Err(
+                    Refused::invalid("the target of a link has more than 4,095 bytes").into()
+                );
+            }
+            target.extend_from_slice(&piece);
+        }
+        self.insert(part, Entry::Link(target))
+    }
+
+    fn insert(&mut self, part: &Field<'_>, entry: Entry) -> Result<(), Problem> {
         let name = part.file_name().unwrap_or_default();
         let path = model::job::normal_path(name).unwrap_or_else(|| name.to_owned());
-        let entry = self.batch.read(part).await?;
         Ok(self
             .tree
             .insert(path.as_bytes(), entry)

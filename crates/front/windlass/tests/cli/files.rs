@@ -204,6 +204,7 @@ fn curl_uploads_and_downloads() {
     assert_eq!(curl("runs/1/artifacts/file?path=out/loud", &[]), "HELLO\n");
     assert!(curl("runs/1/artifacts/file?path=../token", &[]).contains("404"));
     assert!(curl("files", &["-F", "file=@project/run.sh;filename=../run.sh"]).contains("422"));
+    assert!(curl("files", &["-F", "link=../x;filename=up"]).contains("leads out of the directory"));
 }
 
 /// Gives a file a mode, and a time in seconds.
