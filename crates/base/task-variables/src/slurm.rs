@@ -26,7 +26,7 @@ pub const LIMITS: &str = "SLURM_RLIMITS";
 pub struct Attempt<'a> {
     /// What Slurm's commands call its job.
     pub job_id: u64,
-    /// Its run and its index, if it is an element of an array.
+    /// The id of its array and its index, if it is an element of one.
     pub element: Option<(u64, u32)>,
     /// Its number, from 1.
     pub number: u32,

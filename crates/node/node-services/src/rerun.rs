@@ -108,7 +108,6 @@ impl Reruns<'_> {
         let plan = read.await.map_err(|error| Refused::failed(error.to_string()))??;
         let mut plan = plan.ok_or_else(|| nothing_to_repeat(id, states))?;
         check_chain(&plan, older.len())?;
-        plan.check_array_id()?;
         system::blocking::in_place(|| {
             plan.check_later_runs(&view, &self.history.unlimited(), &old.spec)
         })?;

@@ -27,7 +27,7 @@ impl TaskSpec {
         if warns_without_timeout || self.sweep.paths || self.has_files_per_element() {
             return level::SAFE_DEFAULTS;
         }
-        if self.process.wait_for_background {
+        if self.process.wait_for_background || self.kept_array_id().is_some() {
             return level::SAFE_DEFAULTS;
         }
         level::ANY

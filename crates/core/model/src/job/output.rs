@@ -48,10 +48,11 @@ impl OutputFiles {
         !self.stdout.is_empty() || !self.stderr.is_empty()
     }
 
-    /// The names that are the same for an element in each run.
-    pub fn same_in_all_runs(&self) -> impl Iterator<Item = &String> {
-        let name_in = |pattern: &str, run: u64| {
-            Placeholders { id: run, run, ..Placeholders::default() }.expand(pattern).ok()
+    /// The names that are the same for an element in each run. With `kept_array_id`, `%A` does not change.
+    pub fn same_in_all_runs(&self, kept_array_id: Option<u64>) -> impl Iterator<Item = &String> {
+        let name_in = move |pattern: &str, id: u64| {
+            let run = kept_array_id.unwrap_or(id);
+            Placeholders { id, run, ..Placeholders::default() }.expand(pattern).ok()
         };
         let is_same = move |name: &&String| is_kept(name) && name_in(name, 1) == name_in(name, 2);
         [&self.stdout, &self.stderr].into_iter().filter(is_same)
@@ -120,6 +121,13 @@ impl Placeholders<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn reruns_that_keep_the_id_of_an_array_have_the_same_files() {
+        let files = OutputFiles { stdout: "%A_%a".into(), stderr: "%j".into(), append: false };
+        assert_eq!(files.same_in_all_runs(None).count(), 0);
+        assert_eq!(Vec::from_iter(files.same_in_all_runs(Some(7))), [&files.stdout]);
+    }
 
     #[test]
     fn placeholders_are_replaced_once_and_unknown_ones_are_refused() {

@@ -31,6 +31,8 @@ pub const JOIN_COMMAND: [&str; 2] = ["/proc/self/exe", "__join_job"];
 pub const MAIN_PID: &str = "WINDLASS_MAIN_PID";
 /// The variable with the first letter of `--open-mode`, if that was given.
 pub const OPEN_MODE: &str = "SLURM_OPEN_MODE";
+/// The variable with which a rerun keeps the id of the array that it repairs.
+pub const KEPT_ARRAY_ID: &str = "SLURM_KEPT_ARRAY_ID";
 /// The variable with the dependencies of a job, as they were given to `sbatch`.
 const DEPENDENCY: &str = "SLURM_JOB_DEPENDENCY";
 /// Indices of arrays are below this.
@@ -87,6 +89,13 @@ impl TaskSpec {
     /// Whether its attempts get the idle GPUs of their nodes, in addition to those that it requests.
     pub fn takes_idle_gpus(&self) -> bool {
         self.process.slurm.as_ref().is_some_and(|job| job.exclusive)
+    }
+
+    /// What `SLURM_ARRAY_JOB_ID` and `%A` stand for, if that is not the number of its own run.
+    pub fn kept_array_id(&self) -> Option<u64> {
+        self.process.slurm.as_ref()?;
+        let (_, id) = self.env.iter().find(|(name, _)| name == KEPT_ARRAY_ID)?;
+        id.parse().ok()
     }
 }
 

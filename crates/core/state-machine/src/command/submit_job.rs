@@ -191,14 +191,22 @@ fn carry_over(run: &mut Run, rerun: &Rerun) -> Result<(), Refusal> {
     if run.has_ended() { Err(invalid()) } else { Ok(()) }
 }
 
-/// Refuses a rerun of an element that another rerun of the same run has not finished, if both would write one file.
+/// Refuses a rerun of an element that another rerun of the same run, or with the same kept id of an array, has not
+/// finished, if both would write one file.
 fn check_other_reruns(state: &State, spec: &JobSpec, rerun: &Rerun) -> Result<(), Refusal> {
     if !spec.tasks.iter().any(|task| task.process.output.has_any()) {
         return Ok(());
     }
 
-    for (id, _) in state.runs.reruns().filter(|(_, of)| of.0 == rerun.of) {
+    let array_id = |job: &JobSpec| job.tasks.iter().find_map(TaskSpec::kept_array_id);
+    let kept_id = array_id(spec);
+    for (id, of) in state.runs.reruns() {
         let Some(other) = state.run(id) else { continue };
+        let repairs_same_array =
+            kept_id.is_some() && other.spec.owner == spec.owner && array_id(&other.spec) == kept_id;
+        if of.0 != rerun.of && !repairs_same_array {
+            continue;
+        }
         for (position, (ours, theirs)) in spec.tasks.iter().zip(&other.spec.tasks).enumerate() {
             let Some(file) = common_file(ours, theirs) else { continue };
             let repeated: RangeSet =
@@ -220,10 +228,11 @@ fn check_other_reruns(state: &State, spec: &JobSpec, rerun: &Rerun) -> Result<()
 /// The name of a file to which the same element of both tasks would write its output.
 fn common_file<'a>(ours: &'a TaskSpec, theirs: &TaskSpec) -> Option<&'a String> {
     let is_in_own_directory = ours.files.has_directory && !ours.cwd.starts_with('/');
-    ours.process.output.same_in_all_runs().find(|name| {
+    ours.process.output.same_in_all_runs(ours.kept_array_id()).find(|name| {
         let is_same_place =
             name.starts_with('/') || (!is_in_own_directory && ours.cwd == theirs.cwd);
-        is_same_place && theirs.process.output.same_in_all_runs().any(|other| other == *name)
+        let mut their_names = theirs.process.output.same_in_all_runs(theirs.kept_array_id());
+        is_same_place && their_names.any(|other| other == *name)
     })
 }
 

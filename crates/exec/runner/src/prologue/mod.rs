@@ -21,7 +21,7 @@ use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode, Stdio};
 
 use model::job::output::{Placeholders, is_shared};
-use model::job::slurm::{ElementNumbers, NO_INDEX, OPEN_MODE, element_id};
+use model::job::slurm::{ElementNumbers, KEPT_ARRAY_ID, NO_INDEX, OPEN_MODE, element_id};
 use model::{Attempt, RunId};
 use prost::Message;
 use proto::job::Array;
@@ -72,9 +72,11 @@ fn prepare(words: Vec<OsString>, mut starting: Starting) -> io::Result<Command> 
         ElementNumbers::new(run, model::ArraySpec { first, last, step, parallel_max: 0 })
     });
     let of_element = numbers.map_or_else(|| element_id(run, index), |numbers| numbers.id(index));
+    let kept_array_id: Option<u64> =
+        if order.is_slurm { variable(KEPT_ARRAY_ID).parse().ok() } else { None };
     let values = Placeholders {
         id: if order.is_array { of_element } else { run.0 },
-        run: run.0,
+        run: kept_array_id.unwrap_or(run.0),
         index: if order.is_slurm && !order.is_array { NO_INDEX } else { index },
         name: &name,
         user: &order.user,

@@ -35,7 +35,7 @@ pub(super) fn command(
         Some((interpreter, argument)) => {
             let mut command = Command::new(interpreter);
             let element = model::Element {
-                run: model::RunId(values.run),
+                run: model::RunId(number(task_variables::RUN)),
                 task: order.task,
                 index: number(task_variables::INDEX),
             };

@@ -18,7 +18,7 @@ use std::path::Path;
 use client::Client;
 use client::failure::Failure;
 pub(crate) use flags::JobFlags;
-use model::job::slurm::{ENVIRONMENT, SlurmJob};
+use model::job::slurm::{ENVIRONMENT, KEPT_ARRAY_ID, SlurmJob};
 use model::job::{ACCOUNT, Fault, TITLE};
 use model::{Gang, Indices, JobSpec, RawWord, Secret, TaskSpec};
 use proto::api::SubmitRequest;
@@ -241,7 +241,9 @@ fn exported(flags: &JobFlags, task: &mut TaskSpec) -> Result<(Vec<String>, Strin
         // These variables describe the job that this one is submitted from.
         let is_of_job = std::env::var_os(task_variables::slurm::ALLOCATION).is_some()
             && (name.starts_with("SLURM_") || name.ends_with("_VISIBLE_DEVICES"));
-        if !is_of_job && !matches!(name, "PWD" | "SLURMD_NODENAME" | "SLURM_CLUSTERS") {
+        if !is_of_job
+            && !matches!(name, "PWD" | "SLURMD_NODENAME" | "SLURM_CLUSTERS" | KEPT_ARRAY_ID)
+        {
             all.extend([name, "=", value, "\0"]);
             names.push(name.to_owned());
         }

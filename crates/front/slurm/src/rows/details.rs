@@ -60,7 +60,7 @@ impl<'a> Row<'a> {
         let Row { job, element } = self;
         let values = Placeholders {
             id: self.number(),
-            run: job.run,
+            run: self.variable("KEPT_ARRAY_ID").parse().unwrap_or(job.run),
             index: self.index().unwrap_or(NO_INDEX),
             name: &job.name,
             user: if job.run_as.is_empty() { &job.owner } else { &job.run_as },

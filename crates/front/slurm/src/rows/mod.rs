@@ -10,6 +10,7 @@ use client::failure::Failure;
 use model::job::slurm::{ElementNumbers, element_id};
 use model::{ArraySpec, RunId, RunSelector, Selector, TaskState};
 use proto::api::{ListSlurmJobsRequest, SlurmElement, SlurmJob};
+use task_variables::slurm::{ALLOCATION, SEPARATOR};
 
 use crate::command::{Context, call};
 use crate::forms::ids;
@@ -66,9 +67,30 @@ pub(crate) fn of_users(context: &Context, users: &[String], me: bool) -> ListSlu
     }
 }
 
+/// What an id stands for. Inside of a rerun that has kept the id of an array, that id stands for the rerun: its script
+/// means the elements that are running, as with `scancel $SLURM_ARRAY_JOB_ID`.
+fn selector(id: &str) -> Result<Selector, Failure> {
+    let mut selector = ids::parse(id).map_err(Failure::new)?;
+    if let Some((kept_id, rerun)) = current_repair()
+        && matches!(selector.run, RunSelector::Id(run) if run == kept_id)
+    {
+        selector.run = RunSelector::Id(rerun);
+    }
+    Ok(selector)
+}
+
+/// The id of an array that the caller's job has kept, and the run of that job.
+fn current_repair() -> Option<(RunId, RunId)> {
+    let allocation = std::env::var(ALLOCATION).ok()?;
+    let kept_id =
+        allocation.split(SEPARATOR).find_map(|entry| entry.strip_prefix("KEPT_ARRAY_ID="))?;
+    let rerun = std::env::var(task_variables::RUN).ok()?;
+    Some((RunId(kept_id.parse().ok()?), RunId(rerun.parse().ok()?)))
+}
+
 /// The ids in these words, as a node takes them.
 pub(crate) fn selectors(ids: &[&str]) -> Result<Vec<String>, Failure> {
-    ids.iter().map(|id| ids::parse(id).map(|id| id.to_string()).map_err(Failure::new)).collect()
+    ids.iter().map(|id| selector(id).map(|id| id.to_string())).collect()
 }
 
 /// The same for calls that know no ids of elements. `jobs` are those that a listing has found for them.
@@ -85,7 +107,7 @@ pub(crate) fn resolve(ids: &[&str], jobs: &[SlurmJob]) -> Result<Vec<Selector>, 
             ..Selector::run(RunId(run))
         })
     };
-    ids.iter().map(|id| ids::parse(id).map(resolve).map_err(Failure::new)).collect()
+    ids.iter().map(|id| selector(id).map(resolve)).collect()
 }
 
 /// Lists these ids, and resolves them.

@@ -27,12 +27,13 @@ pub(super) async fn execute(context: &Context, words: &[String]) -> Result<u8, F
     let id = update.id;
 
     let mut client = context.connect().await?;
-    let request = ListSlurmJobsRequest { ids: rows::selectors(&[id])?, ..Default::default() };
+    let selectors = rows::selectors(&[id])?;
+    let request = ListSlurmJobsRequest { ids: selectors.clone(), ..Default::default() };
     let jobs = rows::list(&mut client, request).await?;
     let job = jobs
         .first()
         .ok_or_else(|| Failure::new(format!("Invalid job id specified for job {id}")))?;
-    if id != job.run.to_string() {
+    if selectors != [job.run.to_string()] {
         return Err(Failure::new(format!(
             "an array is updated as a whole; write `JobId={}`",
             job.run

@@ -1,63 +1,59 @@
-//! Refuses a rerun that would spread the results of an array of `sbatch` over two values of `SLURM_ARRAY_JOB_ID`.
+//! Lets a rerun that repairs an array of `sbatch` keep its `SLURM_ARRAY_JOB_ID` and `%A`, as a requeued element does
+//! in Slurm.
 //!
-//! The rerun cannot keep the old value: scripts pass it to `scancel` and `scontrol`, which would find an ended run.
+//! With another id, the results would lie in two places, and their reader would take what the failed elements have
+//! left. A refusal cannot prevent that, since any program that the script calls may use the id.
+//! A rerun of everything starts anew, and must never overwrite the results under the old id.
 
-use model::{Hinted, Refused};
+use model::job::slurm::KEPT_ARRAY_ID;
+use model::{JobSpec, RangeSet, RunId, TaskSpec, TaskState};
 
-use super::Plan;
+/// Gives `new` the id of the arrays of `old`, the job of run `of`, if only some elements or `states` are repeated.
+pub(super) fn carry_over(
+    of: RunId,
+    old: &JobSpec,
+    new: &mut JobSpec,
+    repeated: &[RangeSet],
+    states: &[TaskState],
+) {
+    let is_whole = |(task, ordinals): (&TaskSpec, &RangeSet)| *ordinals == task.ordinals(None);
+    let starts_anew = states.is_empty() && new.tasks.iter().zip(repeated).all(is_whole);
+    let id = old.tasks.iter().find_map(TaskSpec::kept_array_id).unwrap_or(of.0);
 
-const VARIABLE: &str = "SLURM_ARRAY_JOB_ID";
-
-/// The commands that only print the id, or need that of the run which is running.
-const HARMLESS: [&str; 6] = ["echo", "printf", "sacct", "scancel", "scontrol", "squeue"];
-
-impl Plan {
-    /// Checks that it keeps no result which a script may have stored under the old id of its array.
-    pub fn check_array_id(&self) -> Result<(), Refused> {
-        let mut tasks = self.spec.tasks.iter().zip(&self.kept_successes);
-        let is_split = tasks.any(|(task, kept)| {
-            let Some(job) = &task.process.slurm else { return false };
-            // The text of `--wrap` is a word of the command.
-            let mut texts = task.command.iter().map(String::as_bytes).chain([&job.script[..]]);
-            !kept.is_empty() && texts.any(uses_id)
-        });
-        if !is_split {
-            return Ok(());
+    for task in new.tasks.iter_mut().filter(|task| task.process.slurm.is_some()) {
+        task.env.retain(|(name, _)| name != KEPT_ARRAY_ID);
+        if !starts_anew && task.array.is_some() && task.gang.is_none() {
+            task.add_variable(KEPT_ARRAY_ID, &id.to_string());
         }
-
-        let of = self.rerun.of;
-        Err(Refused::Conflict(Hinted::new(
-            format!(
-                "the script uses `{VARIABLE}`, which would be another for the repeated elements than for the kept ones"
-            ),
-            format!(
-                "`windlass rerun {of}` repeats all elements; or write {of} for the variable, and submit the missing ones with `sbatch --array`"
-            ),
-        )))
     }
-}
-
-fn uses_id(script: &[u8]) -> bool {
-    let script = String::from_utf8_lossy(script);
-    script.lines().any(|line| line.contains(VARIABLE) && !is_harmless(line))
-}
-
-/// Whether a line is a comment, or one of [`HARMLESS`] whose output goes nowhere but to the log.
-fn is_harmless(line: &str) -> bool {
-    let command = line.split_whitespace().next().unwrap_or_default();
-    command.starts_with('#')
-        || (HARMLESS.contains(&command) && !line.contains(['>', '|', ';', '&']))
 }
 
 #[cfg(test)]
 mod tests {
+    use model::job::slurm::SlurmJob;
+    use model::{ArraySpec, level};
+
     use super::*;
 
+    fn rerun(of: u64, old: &JobSpec, last_ordinal: u32, states: &[TaskState]) -> JobSpec {
+        let mut new = old.clone();
+        let repeated = [RangeSet::from_iter([0..=last_ordinal])];
+        carry_over(RunId(of), old, &mut new, &repeated, states);
+        new
+    }
+
     #[test]
-    fn a_script_that_only_prints_the_id_does_not_use_it() {
-        assert!(uses_id(b"#!/bin/sh\nmkdir -p out/$SLURM_ARRAY_JOB_ID"));
-        assert!(uses_id(b"echo 1 > out/${SLURM_ARRAY_JOB_ID}/a"));
-        assert!(!uses_id(b"# SLURM_ARRAY_JOB_ID\n  echo job $SLURM_ARRAY_JOB_ID\n./work > out"));
-        assert!(!uses_id(b"scancel $SLURM_ARRAY_JOB_ID"));
+    fn repairs_keep_the_first_id_and_a_rerun_of_everything_has_its_own() {
+        let mut task = TaskSpec::new(vec!["true".into()]);
+        task.array = ArraySpec::parse("1-2").ok();
+        task.process.slurm = Some(SlurmJob::default());
+        let first = JobSpec { tasks: vec![task], ..JobSpec::default() };
+
+        let partial = rerun(1, &first, 0, &[]);
+        assert_eq!(partial.tasks[0].kept_array_id(), Some(1));
+        assert!(partial.level() > level::PREVIOUS, "an older node would ignore the id");
+
+        assert_eq!(rerun(4, &partial, 1, TaskState::UNSUCCESSFUL), partial);
+        assert_eq!(rerun(4, &partial, 1, &[]), first);
     }
 }

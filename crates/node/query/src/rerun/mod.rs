@@ -125,6 +125,7 @@ pub fn plan(
     }
 
     let changed_but_kept = changed::but_kept(&resolved.spec, &spec, &repeated);
+    array_id::carry_over(resolved.run, &resolved.spec, &mut spec, &repeated, states);
     let rerun = record::Rerun { of: resolved.run.0, tasks };
     Ok(Some(Plan { spec, rerun, changed_but_kept, kept_successes }))
 }

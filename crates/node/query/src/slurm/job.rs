@@ -4,8 +4,15 @@ use model::{After, ArraySpec, Awaited, JobSpec, Rule, RunId};
 use proto::api::SlurmJob;
 
 /// The variables of a job of `sbatch` that its fields are made from, without `SLURM_`.
-const VARIABLES: [&str; 6] =
-    ["JOB_QOS", "JOB_DEPENDENCY", "JOB_RESERVATION", "NTASKS", "CPUS_PER_TASK", "SUBMIT_DIR"];
+const VARIABLES: [&str; 7] = [
+    "JOB_QOS",
+    "JOB_DEPENDENCY",
+    "JOB_RESERVATION",
+    "NTASKS",
+    "CPUS_PER_TASK",
+    "SUBMIT_DIR",
+    "KEPT_ARRAY_ID",
+];
 
 pub(super) fn describe(run: RunId, spec: &JobSpec) -> SlurmJob {
     let task = &spec.tasks[0];

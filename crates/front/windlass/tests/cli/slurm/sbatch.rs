@@ -83,7 +83,7 @@ fn a_job_has_slurms_variables_and_each_element_an_id_that_the_commands_take() {
     refused(line(&site, "status 4"), "call `2[5]`");
     done(line(&site, "rerun 2[5]"));
     done(line(&site, "wait 6"));
-    assert!(read(&site, "slurm-6_5.out").contains("SLURM_JOB_ID=8 "));
+    assert!(read(&site, "slurm-2_5.out").contains("SLURM_JOB_ID=8 "));
     assert!(!done(line(&site, "run -- env")).contains("SLURM"));
 }
 
@@ -146,13 +146,18 @@ fn the_rerun_of_a_singleton_waits_for_the_jobs_of_its_name() {
 }
 
 #[test]
-fn an_array_that_uses_its_id_is_only_repeated_as_a_whole() {
+fn the_repair_of_an_array_keeps_its_id_which_stands_for_the_rerun_inside_of_it() {
     let site = Site::new();
-    site.sh(
-        "sbatch -W -a 1-2 --wrap 'mkdir -p $SLURM_ARRAY_JOB_ID; test $SLURM_ARRAY_TASK_ID = 1'",
-    );
-    refused(line(&site, "rerun --failed 1"), "`windlass rerun 1` repeats all elements");
-    done(line(&site, "rerun 1"));
+    let script = "#!/bin/sh\nid=$SLURM_ARRAY_JOB_ID index=$SLURM_ARRAY_TASK_ID\n\
+        echo $id $(squeue -h -j ${id}_$index -o %i)\ntest $index = 1";
+    write(&site, "job.sh", script);
+    site.sh("sbatch -W -a 1-2 job.sh");
+
+    done(line(&site, "rerun --failed 1"));
+    line(&site, "wait 4");
+    assert_eq!(read(&site, "slurm-1_1.out"), "1 1_1\n");
+    assert_eq!(read(&site, "slurm-1_2.out"), "1 4_2\n");
+    assert!(site.out("scontrol show job 4_2").contains("slurm-1_2.out"));
 }
 
 #[test]
