@@ -1,7 +1,7 @@
 //! Works out which runs a rerun waits for.
 //!
-//! A dependency that the old run had met stays met. Any other is kept, and follows the awaited run to its latest
-//! rerun. A rerun must never start on the input that the old run was still waiting for.
+//! A dependency follows the awaited run to its reruns. One that the old run had met stays met while there is no new
+//! one. A rerun must never start on input that is missing, or that is being written again.
 
 use std::collections::BTreeSet;
 
@@ -12,6 +12,7 @@ use model::{
 };
 
 use crate::after::{end_for_followers, look_up};
+use crate::element::older_runs;
 use crate::rerun::Plan;
 use crate::resolve::{Resolved, ended_run};
 use crate::view::View;
@@ -29,18 +30,47 @@ pub fn rerun_after(
 ) -> Result<Vec<After>, Refused> {
     let Some(head) = &old.ended else { return Ok(Vec::new()) };
 
-    let mut kept = Vec::new();
+    let mut dependencies: Vec<(&After, bool)> = Vec::new();
     for after in &old.spec.graph.after {
-        if was_met(view, history, after, &old.spec, head)? {
+        dependencies.push((after, was_met(view, history, after, &old.spec, head)?));
+    }
+    // If the old run is a rerun itself, it lacks the dependencies that were met by then.
+    let first_run = older_runs(view, history, old).pop();
+    let first_job = first_run.and_then(|run| crate::resolve::job(history, run).ok());
+    if let Some(job) = &first_job {
+        dependencies.extend(job.graph.after.iter().map(|after| (after, true)));
+    }
+
+    let active = Vec::from_iter(view.state.runs().reruns());
+    let is_unfinished = |run: RunId| view.state.runs().contains(run);
+    let has_started =
+        |run: RunId| matches!(ended_run(history, run), Ok(Some(head)) if head.started_us > 0);
+    let mut kept = Vec::new();
+    for (after, is_met) in dependencies {
+        // A repair does not take back the failure that the old run was for.
+        if is_met && after.is_broken_by(ParentEnd::Succeeded) {
             continue;
         }
-        let after = After { run: latest_rerun(view, history, after.run), ..*after };
-        let has_ended = !view.state.runs().contains(after.run);
-        if has_ended && after.rule == Rule::AllDone {
-            continue;
+
+        let mut awaited = all_reruns(history, &active, after.run);
+        if is_met {
+            awaited.retain(|run| is_unfinished(*run) || has_started(*run));
         }
-        check_can_start(view, history, &after, plan)?;
-        kept.push(after);
+        let latest = awaited.last().copied().unwrap_or(after.run);
+        let is_repeated_since = latest != after.run && latest > old.run;
+        awaited.retain(|run| is_unfinished(*run));
+        if !is_met || is_repeated_since {
+            awaited.insert(latest);
+        }
+
+        for run in awaited {
+            if after.rule == Rule::AllDone && !is_unfinished(run) {
+                continue;
+            }
+            let after = After { run, ..*after };
+            check_can_start(view, history, &after, plan)?;
+            kept.push(after);
+        }
     }
 
     if is_singleton(&plan.spec) {
@@ -80,18 +110,17 @@ fn was_met(
     Ok(awaited.ended_ms <= head.ended_ms && never_starting(view, history, after, job)?.is_empty())
 }
 
-/// The latest of the runs that repeat this one or its reruns; the run itself if there is none.
-fn latest_rerun(view: &View, history: &History, run: RunId) -> RunId {
-    let active = Vec::from_iter(view.state.runs().reruns());
-    let mut latest = run;
+/// The runs that repeat this one or its reruns. `active` has the unfinished reruns, each with its source.
+fn all_reruns(history: &History, active: &[(RunId, RunId)], run: RunId) -> BTreeSet<RunId> {
+    let mut found = BTreeSet::new();
     let mut unvisited = BTreeSet::from([run]);
-    // A rerun has a higher number than its source, so the last one visited is the latest.
     while let Some(next) = unvisited.pop_first() {
-        latest = next;
+        found.insert(next);
         unvisited.extend(active.iter().filter(|(_, of)| *of == next).map(|(rerun, _)| *rerun));
         unvisited.extend(history.reruns(next).map(|head| head.run));
     }
-    latest
+    found.remove(&run);
+    found
 }
 
 /// Refuses a rerun of which a dependency lets nothing start.
@@ -184,13 +213,16 @@ mod tests {
 
     /// A world in which run 2 waits for run 1. Both are arrays of two elements.
     fn waiting(awaited: Awaited) -> World {
+        waiting_by(Rule::AllSuccess, awaited)
+    }
+
+    fn waiting_by(rule: Rule, awaited: Awaited) -> World {
         let mut task = TaskSpec::new(vec!["true".into()]);
         task.array = ArraySpec::parse("1-2").ok();
         let mut job = JobSpec { owner: "ann".into(), tasks: vec![task], ..JobSpec::default() };
         let mut world = World::new();
         world.submit(&job);
-        job.graph.after =
-            vec![After { run: RunId(1), rule: Rule::AllSuccess, or_start: false, awaited }];
+        job.graph.after = vec![After { run: RunId(1), rule, or_start: false, awaited }];
         world.submit(&job);
         world
     }
@@ -202,10 +234,15 @@ mod tests {
 
     /// Reruns the failures of a run, and returns the runs that the rerun waits for.
     fn rerun(world: &mut World, id: &str) -> Result<Vec<u64>, String> {
+        repeat(world, id, TaskState::UNSUCCESSFUL)
+    }
+
+    /// The same for the elements in `states`, or for all without any.
+    fn repeat(world: &mut World, id: &str, states: &[TaskState]) -> Result<Vec<u64>, String> {
         let view = world.view();
         let history = &world.history;
         let old = resolve(&view, history, id).unwrap();
-        let plan = crate::rerun::plan(history, &old, TaskState::UNSUCCESSFUL, None);
+        let plan = crate::rerun::plan(history, &old, states, None);
         let mut plan = plan.unwrap().unwrap();
         let after = rerun_after(&view, history, &old, &plan).map_err(|why| why.to_string())?;
 
@@ -257,6 +294,48 @@ mod tests {
         for (run, ordinal, code) in [(1, 0, 0), (1, 1, 0), (2, 0, 0), (2, 1, 1)] {
             finish(&mut world, run, ordinal, code);
         }
+        assert_eq!(rerun(&mut world, "2").unwrap(), Vec::<u64>::new());
+    }
+
+    #[test]
+    fn a_met_dependency_follows_later_reruns() {
+        let mut world = waiting(Awaited::Run);
+        for (run, ordinal) in [(1, 0), (1, 1), (2, 0), (2, 1)] {
+            finish(&mut world, run, ordinal, 0);
+        }
+        assert_eq!(repeat(&mut world, "2[1]", &[]).unwrap(), Vec::<u64>::new());
+        finish(&mut world, 3, 0, 0);
+
+        repeat(&mut world, "1[1]", &[]).unwrap();
+        repeat(&mut world, "1[2]", &[]).unwrap();
+        assert_eq!(repeat(&mut world, "2", &[]).unwrap(), [4, 5]);
+        assert_eq!(repeat(&mut world, "3", &[]).unwrap(), [4, 5]);
+
+        finish(&mut world, 4, 0, 0);
+        finish(&mut world, 5, 1, 1);
+        let refusal = repeat(&mut world, "2", &[]).unwrap_err();
+        assert!(refusal.contains("run 5, which has not succeeded"), "{refusal}");
+    }
+
+    #[test]
+    fn a_met_dependency_outlasts_a_rerun_that_never_started() {
+        let mut world = waiting(Awaited::Run);
+        for (run, ordinal, code) in [(1, 0, 0), (1, 1, 0), (2, 0, 0), (2, 1, 1)] {
+            finish(&mut world, run, ordinal, code);
+        }
+        repeat(&mut world, "1", &[]).unwrap();
+        world.apply(Kind::Cancel(Cancel { run: 3, ..Default::default() }));
+        assert_eq!(rerun(&mut world, "2").unwrap(), Vec::<u64>::new());
+    }
+
+    #[test]
+    fn a_met_dependency_on_a_failure_outlasts_its_repair() {
+        let mut world = waiting_by(Rule::AllFailed, Awaited::Run);
+        for (run, ordinal, code) in [(1, 0, 0), (1, 1, 1), (2, 0, 0), (2, 1, 1)] {
+            finish(&mut world, run, ordinal, code);
+        }
+        rerun(&mut world, "1").unwrap();
+        finish(&mut world, 3, 1, 0);
         assert_eq!(rerun(&mut world, "2").unwrap(), Vec::<u64>::new());
     }
 

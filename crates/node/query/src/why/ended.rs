@@ -195,10 +195,6 @@ fn reason(
         "nothing, it is final; `windlass run -it` opens another terminal".to_owned()
     } else if succeeded {
         format!("nothing, it is final; `windlass rerun {run}` repeats it as a new run")
-    } else if status.attempts.is_empty() && !context.resolved.spec.graph.after.is_empty() {
-        format!(
-            "nothing, it is final; `windlass rerun --failed {run}` starts it at once, without waiting for other runs"
-        )
     } else {
         format!(
             "nothing, it is final; `windlass rerun --failed {run}` repeats what did not succeed as a new run"
