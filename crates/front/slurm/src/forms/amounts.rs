@@ -71,6 +71,12 @@ fn gres_entry(text: &str) -> Result<(String, Count), String> {
     if let [_, .., last] = parts[..]
         && let Ok(given) = parse_size(last)
     {
+        // A size is rounded down, so `gpu:0.5` would ask for none.
+        if last.parse().is_ok_and(|number: f64| number.fract() != 0.0) {
+            return Err(format!(
+                "--gres: the count in `{text}` is no whole number; for a share of a GPU, use `windlass run --gpus 0.5`"
+            ));
+        }
         count = given;
         parts.pop();
     }
@@ -138,7 +144,9 @@ mod tests {
         let expected =
             [count(None, 1), count(Some("a100"), 1), count(Some("a100"), 2), count(None, 1024)];
         assert_eq!(found.collect::<Vec<_>>(), expected);
-        assert!(gres("license:x:1").is_err());
+        for refused in ["license:x:1", "gpu:0.5", "gpu:a100:1.5"] {
+            assert!(gres(refused).is_err(), "{refused}");
+        }
     }
 
     #[test]
