@@ -33,13 +33,28 @@ impl<'a> Filter<'a> {
     }
 
     pub(crate) fn allows(&self, row: &Row<'_>) -> bool {
-        let has = |wanted: &[String], own: &str| {
-            wanted.is_empty() || own.split(',').any(|own| wanted.iter().any(|name| name == own))
-        };
         self.states.as_ref().is_none_or(|states| states.contains(&row.state()))
             && has(self.partitions, row.partition())
             && has(self.accounts, &row.job.account)
             && has(self.qos, row.qos())
             && has(&self.nodes, &row.element.nodes.join(","))
+    }
+}
+
+/// Whether one of a row's names is wanted. An empty name, as from an unset variable, never is.
+fn has(wanted: &[String], own: &str) -> bool {
+    let is_wanted = |own: &str| !own.is_empty() && wanted.iter().any(|name| name == own);
+    wanted.is_empty() || own.split(',').any(is_wanted)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_empty_name_does_not_match_a_job_without_one() {
+        assert!(has(&[], ""));
+        assert!(has(&["b".into()], "a,b"));
+        assert!(!has(&[String::new()], ""));
     }
 }
