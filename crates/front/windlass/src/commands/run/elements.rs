@@ -279,7 +279,7 @@ fn mistake(name: &str, values: &[String]) -> Option<String> {
         (Some((from, to)), 1) if from < to => {
             format!("for a range, write `--matrix {name}=$(seq -s, {from} {to})`")
         }
-        (_, 1) if are_numbers => "commas separate values".to_owned(),
+        (_, 1) if are_numbers || first.contains('\n') => "commas separate values".to_owned(),
         (_, 2..) if first.starts_with(['[', '(', '{']) && !first.contains([']', ')', '}']) => {
             "a list needs no brackets".to_owned()
         }
@@ -305,6 +305,7 @@ mod tests {
         {
             assert!(matrix(text).is_err(), "{text}");
         }
+        assert!(matrix("a=x.csv\ny.csv").is_err());
         for text in ["a=1", "a=1e-5", "a=New York", "a=[1],[2]", "a=b=1,b=2", "a=x,--y=1"] {
             assert!(matrix(text).is_ok(), "{text}");
         }
