@@ -5,7 +5,7 @@
 use model::job::graph::mistakes;
 use model::job::slurm::ENVIRONMENT;
 use model::job::{Fault, other_language_position, script_position};
-use model::{JobDefinition, TaskSpec};
+use model::{JobDefinition, JobSpec, TaskSpec, Topology};
 
 use crate::forgotten_unit::{UNIT_HINT, forgotten_unit};
 use crate::shell_code::ShellScript;
@@ -27,7 +27,31 @@ pub(crate) fn find(definition: &JobDefinition) -> Vec<Fault> {
         };
         of_task(definition, task, has_references).into_iter().map(at_task)
     });
-    of_tasks.take(MISTAKES_MAX).collect()
+    of_tasks.chain(of_lists(job)).take(MISTAKES_MAX).collect()
+}
+
+/// The scripts that write a result which no task reads, instead of the list that `each` takes.
+fn of_lists(job: &JobSpec) -> Vec<Fault> {
+    if job.tasks.iter().all(|task| task.graph.each.is_none()) {
+        return Vec::new();
+    }
+    let Ok(topology) = Topology::new(job) else { return Vec::new() };
+
+    let problem = "writes to `$WINDLASS_RESULT`, but `each` would find no items there; write the list to `$WINDLASS_ITEMS`, one item per line; if a program that the script calls does that, add the comment `# writes $WINDLASS_ITEMS`";
+    let mut found = Vec::new();
+    for (task, position) in job.tasks.iter().zip(0..) {
+        let Some(script) = script_position(&task.command) else { continue };
+        let text = &task.command[script];
+        if text.contains("WINDLASS_RESULT")
+            && !text.contains("WINDLASS_ITEMS")
+            && topology.writes_items(job, position)
+            && !topology.is_read(position)
+        {
+            let field = format!("{}.command", job.task_field(position as usize));
+            found.push(Fault::new(&field, problem));
+        }
+    }
+    found
 }
 
 /// The mistakes in one task, with fields that are relative to it.

@@ -79,6 +79,22 @@ fn scripts_that_a_shell_reads_otherwise() {
 }
 
 #[test]
+fn a_list_that_is_written_as_a_result() {
+    let file = |script: &str, word: &str| {
+        let list = serde_json::json!({ "name": "l", "script": script });
+        let each = serde_json::json!({
+            "name": "e", "needs": ["l"], "each": "${tasks.l.items}", "command": ["echo", word]
+        });
+        serde_json::json!({ "tasks": [list, each] }).to_string()
+    };
+    check(&file("a > $WINDLASS_RESULT", "b"), &["write the list to `$WINDLASS_ITEMS`"]);
+    check(&file("a > $WINDLASS_RESULT", "${tasks.l.result}"), &[]);
+    check(&file("a > $WINDLASS_RESULT # writes $WINDLASS_ITEMS", "b"), &[]);
+    check(&file("a", "b"), &[]);
+    check(&script("a > $WINDLASS_RESULT"), &[]);
+}
+
+#[test]
 fn schedules_that_never_run() {
     warns(&job("schedule: {cron: '0 6 * * 1', exclude: ['* * * * mon']}"), &["never runs"]);
     warns(&job("schedule: {at: 2030-01-01T06:00, exclude: ['2030-01-01']}"), &["never runs"]);
