@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use history::History;
 use model::{After, JobId, JobSpec, Refused, Source, TaskSpec, TaskState, Upload};
 use node_cluster::read::StateReader;
-use query::rerun::Plan;
+use query::rerun::{Plan, Undone};
 use query::{HistoryReader, Resolved, View, ticks};
 
 use super::files::FileService;
@@ -227,6 +227,11 @@ fn warnings(view: &View, plan: &Plan, has_old_files: bool) -> Vec<String> {
         };
         all.push(format!(
             "the old results of {who} are kept, although the command, parameters or files have changed; `--from {first}` repeats it"
+        ));
+    }
+    if let Some(Undone { kept, by }) = &plan.undone {
+        all.push(format!(
+            "`{by}` may have undone kept tasks such as `{kept}`; `--from {kept}` repeats it"
         ));
     }
     all

@@ -8,6 +8,7 @@ mod images;
 mod overtaken;
 mod params;
 mod past;
+mod undone;
 
 pub use changed::is_removed;
 use history::History;
@@ -15,6 +16,7 @@ use model::{ItemList, JobGraph, JobSpec, RangeSet, Refused, TaskPosition, TaskSt
 pub(crate) use past::{FinalStates, Past};
 use proto::record;
 use state_machine::TaskResults;
+pub use undone::Undone;
 
 use crate::Resolved;
 
@@ -27,6 +29,8 @@ pub struct Plan {
     pub rerun: record::Rerun,
     /// The tasks that are different in its job, and of which nothing is repeated.
     pub changed_but_kept: Vec<String>,
+    /// A success that it keeps, although the old run may have undone it.
+    pub undone: Option<Undone>,
     /// For each task, the elements whose success it carries over.
     kept_successes: Vec<RangeSet>,
 }
@@ -97,6 +101,7 @@ pub fn plan(
     params::check(resolved.run, &resolved.spec, &spec, &repeated)?;
     images::carry_over(&resolved.spec, &mut spec, topology.as_ref(), &repeated);
 
+    let cleanups = undone::cleanups(&resolved.spec, &ends);
     let mut tasks = Vec::new();
     let mut kept_successes = Vec::new();
     for ((ends, of_task), task) in ends.into_iter().zip(&repeated).zip(0..) {
@@ -125,9 +130,10 @@ pub fn plan(
     }
 
     let changed_but_kept = changed::but_kept(&resolved.spec, &spec, &repeated);
+    let undone = undone::find(&cleanups, &spec, topology.as_ref(), &repeated, &kept_successes);
     array_id::carry_over(resolved.run, &resolved.spec, &mut spec, &repeated, states);
     let rerun = record::Rerun { of: resolved.run.0, tasks };
-    Ok(Some(Plan { spec, rerun, changed_but_kept, kept_successes }))
+    Ok(Some(Plan { spec, rerun, changed_but_kept, undone, kept_successes }))
 }
 
 /// Adds everything that depends on what is repeated, and `finally`. A fan-out whose list is made anew

@@ -62,13 +62,22 @@ finally: [{name: clean, script: 'echo clean >> log'}]";
     let first = "fetch=succeeded load=failed use=upstream_failed tell=succeeded clean=succeeded";
     let node = check(job, 1, first);
     write(&node, "fixed", "");
-    for (flags, log) in [
-        (&["--failed"][..], "load\nuse 7\nclean\n"),
-        (&["--from", "use"], "use 7\nclean\n"),
-        (&["--from", "fetch"], "fetch\nload\nuse 7\nclean\n"),
+    for (flags, log, undone) in [
+        (&["--failed"][..], "load\nuse 7\nclean\n", Some(("tell", "fetch"))),
+        (&["--from", "use"], "use 7\nclean\n", Some(("clean", "load"))),
+        (&["--from", "fetch"], "fetch\nload\nuse 7\nclean\n", None),
     ] {
         write(&node, "log", "");
-        done(node.windlass(&[&["rerun", "g"], flags].concat()));
+        let shown = node.windlass(&[&["rerun", "g"], flags].concat());
+        let said = String::from_utf8_lossy(&shown.0.stderr).into_owned();
+        done(shown);
+        match undone {
+            Some((by, kept)) => {
+                let warning = format!("`{by}` may have undone kept tasks such as `{kept}`");
+                assert!(said.contains(&warning), "{said}");
+            }
+            None => assert!(!said.contains("undone"), "{said}"),
+        }
         done(node.windlass(&["wait", "g"]));
         assert_eq!(read(&node, "log"), log, "{flags:?}");
         assert_eq!(
