@@ -18,16 +18,25 @@ impl State {
         of_tokens.map(JobId::as_str).chain(of_rules.map(String::as_str)).collect()
     }
 
-    /// Notes the owner of a job that is about to lose its name, and forgets those of jobs that nothing names any more.
+    /// Notes the owner of a job that is about to lose its name.
     pub(crate) fn note_former_owner(&mut self, id: &JobId) {
         let Some(job) = self.jobs.get(id) else { return };
         if self.level < level::SAFE_DEFAULTS {
             return;
         }
 
+        self.access.removed_jobs.insert(id.to_string(), job.owner.to_string());
+        self.forget_former_owners();
+    }
+
+    /// Forgets the former owners of the jobs that nothing names any more, so that a later rule is not meant for them.
+    pub(crate) fn forget_former_owners(&mut self) {
+        if self.access.removed_jobs.is_empty() {
+            return;
+        }
+
         let granted = self.granted_jobs();
-        let mut removed = self.access.removed_jobs.clone();
-        removed.insert(id.to_string(), job.owner.to_string());
+        let removed = self.access.removed_jobs.clone();
         let kept =
             removed.into_iter().filter(|(name, _)| granted.contains(name.as_str())).collect();
         self.access.removed_jobs = kept;

@@ -32,6 +32,7 @@ pub(crate) fn apply(
                 denied_uid: rule.denied_uid.filter(|_| context.level >= level::SAFE_DEFAULTS),
                 ..rule.clone()
             };
+            state.forget_former_owners();
             Some(set_rule(&mut state.access, rule)?)
         }
         Kind::RemoveRules(subject) => {

@@ -186,6 +186,23 @@ fn the_owner_of_a_removed_job_is_kept_from_level_14_on_if_a_rule_names_it() {
 }
 
 #[test]
+fn a_later_rule_is_not_meant_for_the_former_owner_of_a_job() {
+    let level = level::HIGHEST;
+    let narrowing = proto::job::Narrowing { jobs: vec!["nightly".into()], ..Default::default() };
+    let rule = AccessRule { narrowing: Some(narrowing), ..Default::default() };
+    let remove =
+        record::RemoveJob { job: "nightly".into(), owner: "ann".into(), ..Default::default() };
+    let mut state = founded(level);
+    apply_nightly(&mut state, level);
+
+    apply(&mut state, level, command(Change::SetRule(rule.clone())));
+    apply(&mut state, level, Kind::RemoveJob(remove));
+    apply(&mut state, level, command(Change::RemoveRules(rule.subject.clone())));
+    apply(&mut state, level, command(Change::SetRule(rule)));
+    assert_eq!(state.access().former_owner(&model::JobId::new("default", "nightly")), None);
+}
+
+#[test]
 fn a_job_for_a_replaced_user_pauses_until_a_rule_names_the_former_owner() {
     let mut state = founded(level::HIGHEST);
     apply_nightly_with(&mut state, level::HIGHEST, "");
