@@ -37,8 +37,10 @@ pub(super) struct Line {
 /// All that a run of the service does, in this order.
 #[derive(Default)]
 pub(super) struct Steps {
-    /// Lines of a script that test paths.
+    /// The tests of paths without which the service is skipped, as commands of a shell.
     pub(super) tests: Vec<String>,
+    /// Those without which it fails.
+    pub(super) assertions: Vec<String>,
     pub(super) conditions: Vec<Line>,
     pub(super) before: Vec<Line>,
     pub(super) main: Vec<Line>,
@@ -161,13 +163,21 @@ impl Steps {
     }
 
     /// The command of the task: that of the service if there is only one, or else a script.
-    pub(super) fn command(mut self) -> Vec<String> {
-        if self.tests.is_empty() && self.count() == 1 && !self.main[0].may_fail {
+    pub(super) fn command(mut self, success_codes: &[u8]) -> Vec<String> {
+        let has_tests = !self.tests.is_empty() || !self.assertions.is_empty();
+        if !has_tests && self.count() == 1 && !self.main[0].may_fail {
             return self.main.remove(0).words;
         }
-        let mut script = self.tests;
-        // Only the codes 1 to 254 of a condition mean that the service is skipped.
-        let skip = "{ [ $? -lt 255 ]; exit; }";
+
+        let mut script = Vec::from_iter(self.tests.iter().map(|test| format!("{test} || exit 0")));
+        let failure = (1..u8::MAX).find(|code| !success_codes.contains(code)).unwrap_or(u8::MAX);
+        for test in &self.assertions {
+            let message = literal(&format!("assertion failed: {test}"));
+            script.push(format!("{test} || {{ echo {message} >&2; exit {failure}; }}"));
+        }
+
+        // A condition that exits with 255 or is killed fails the service. A shell reports a signal as a code above 128.
+        let skip = "{ [ $? -le 128 ]; exit; }";
         script.extend(self.conditions.iter().map(|line| line.or_else(skip)));
         let lines = self.before.iter().chain(&self.main).chain(&self.after);
         script.extend(lines.map(|line| line.or_else("exit")));

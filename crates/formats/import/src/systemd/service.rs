@@ -235,9 +235,9 @@ impl<'a> Service<'a> {
     }
 
     fn path_test(&mut self, name: &str, value: &str) -> Outcome {
-        let (kind, exit) = match name.strip_prefix("Condition") {
-            Some(kind) => (kind, 0),
-            None => (name.strip_prefix("Assert").unwrap_or_default(), 1),
+        let (kind, tests) = match name.strip_prefix("Condition") {
+            Some(kind) => (kind, &mut self.steps.tests),
+            None => (name.strip_prefix("Assert").unwrap_or_default(), &mut self.steps.assertions),
         };
         let Some((_, option)) = PATH_TESTS.iter().find(|(known, _)| *known == kind) else {
             return Ok(());
@@ -247,7 +247,7 @@ impl<'a> Service<'a> {
         }
         let (not, path) = value.strip_prefix('!').map_or(("", value), |path| ("! ", path));
         let path = literal(&self.replacements.specifiers.expand(path)?);
-        self.steps.tests.push(format!("[ {not}{option} {path} ] || exit {exit}"));
+        tests.push(format!("[ {not}{option} {path} ]"));
         Ok(())
     }
 
@@ -259,7 +259,7 @@ impl<'a> Service<'a> {
         if self.steps.count() > 1 && !task.success_codes.is_empty() {
             return Err("`SuccessExitStatus=` is supported only with a single command".to_owned());
         }
-        task.command = self.steps.command();
+        task.command = self.steps.command(&task.success_codes);
         Ok(self.draft)
     }
 }

@@ -38,7 +38,7 @@ pub(super) const SERVICE: Table = Table(&[
     taken("ExecStart", "becomes the command"),
     taken(
         "ExecCondition ExecStartPre ExecStartPost",
-        "runs in order with `ExecStart=`, in one shell script",
+        "runs in order with `ExecStart=`, in one shell script; a condition that exits above 128 fails the run",
     ),
     taken("User", "becomes `run_as`"),
     taken("Group", "must be the user's own group"),
@@ -54,7 +54,7 @@ pub(super) const SERVICE: Table = Table(&[
     taken("RuntimeMaxSec", "becomes the timeout, except with `Type=oneshot`"),
     taken("TimeoutStopSec", "becomes the time between SIGTERM and SIGKILL"),
     taken("TimeoutSec", "is read as both `TimeoutStartSec=` and `TimeoutStopSec=`"),
-    taken("SuccessExitStatus", "these exit codes count as success"),
+    taken("SuccessExitStatus", "these exit codes count as success; needs a single command"),
     taken("Restart RestartSec", "`no` means no retries, and `on-failure` four with this delay"),
     taken("RemainAfterExit", "must be false, or the timer would start the service only once"),
     taken("StandardInput", "must be `null`: the input is empty"),

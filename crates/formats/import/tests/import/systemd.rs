@@ -115,9 +115,11 @@ fn several_commands_run_in_order_until_one_fails() {
     run("ExecStart=sh -c 'exit 7'\nExecStart=echo a", ("", 7));
     run("ExecCondition=false\nExecStart=echo a", ("", 0));
     run("ExecCondition=sh -c 'exit 255'\nExecStart=echo a", ("", 1));
+    run("ExecCondition=sh -c 'kill -9 $$$$'\nExecStart=echo a", ("", 1));
     run("ExecStart=echo a\n[Unit]\nConditionPathExists=!/", ("", 0));
     run("ExecStart=echo a\n[Unit]\nAssertPathIsDirectory=/", ("a\n", 0));
     run("ExecStart=echo a\n[Unit]\nAssertPathIsDirectory=/dev/null", ("", 1));
+    run("ExecStart=echo a\nSuccessExitStatus=1 2\n[Unit]\nAssertPathExists=!/", ("", 3));
 }
 
 #[test]
