@@ -11,7 +11,7 @@ use model::{
 };
 use proto::job::Extensions;
 use proto::record::{Batch, ConfirmOff, SetOutlastMax, command::Kind};
-use state_machine::State;
+use state_machine::{Assigned, State};
 
 use super::event::{Event, ExtensionEnd, NodeEvent};
 use super::process::Process;
@@ -205,7 +205,8 @@ impl World {
             let Some(lost_us) = self.lost_us.get(id) else { continue };
             let absent_ms = (self.now_us - lost_us).div_ceil(MS);
             let early = old.extensions.granted.iter().find(|(seq, granted)| {
-                granted.wait_ms > absent_ms && !new.assigned.contains_key(*seq)
+                let may_run = old.assigned.get(*seq).is_some_and(|at| !has_succeeded(before, at));
+                may_run && granted.wait_ms > absent_ms && !new.assigned.contains_key(*seq)
             });
             if only_notes && let Some((_, granted)) = early {
                 self.broken(format!("{granted:?} is given up after {absent_ms} ms"));
@@ -278,4 +279,11 @@ fn wait_ms(state: &State, attempt: Attempt) -> Option<u64> {
     let ordinal = run.spec.tasks[task].indices().ordinal(attempt.element.index)?;
     let live = run.tasks[task].live.get(&ordinal).filter(|live| live.number == attempt.number)?;
     Some(state.node(live.node)?.extensions.granted.get(&live.seq)?.wait_ms)
+}
+
+/// Whether it is a member of a gang that only waits for the others, and so ends with them.
+fn has_succeeded(state: &State, at: &Assigned) -> bool {
+    let Some(run) = state.run(at.run) else { return false };
+    let live = run.tasks[at.task as usize].live.get(&at.ordinal);
+    live.is_some_and(|live| live.succeeded.is_some())
 }
