@@ -52,7 +52,9 @@ def pytest_collection_modifyitems(items):
     items[:] = [item for item in items if _is_for_windlass(item)]
     for item in items:
         if any(re.match(pattern, item.name) for pattern in DIFFERENCES):
-            item.add_marker(pytest.mark.xfail(strict=True))
+            # After the expected error, a pool of `multiprocessing` may hang for ever in `terminate`.
+            may_hang = "[multiprocessing-" in item.name
+            item.add_marker(pytest.mark.xfail(strict=True, run=not may_hang))
 
 
 def _is_for_windlass(item):
