@@ -385,7 +385,8 @@ fn a_later_account_of_a_name_gets_nothing_until_an_admin_decides() {
     lab.admin("apply crontab.yaml");
     assert_eq!(pause_of(&lab.node, "crontab"), None);
 
-    // The former `ann` has left nothing.
+    // The admin's job has the owner `ann`. Without it, the former `ann` has left nothing.
+    lab.admin("job rm crontab");
     assert_eq!(whoami("ann", 5051).json()["owner"], "ann");
     testkit::until("the schedule pauses", || pause_of(&lab.node, "backup").is_some());
     let hint = "`windlass access allow user:bob --role submitter --owner bob`";
