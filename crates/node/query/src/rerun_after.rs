@@ -203,7 +203,7 @@ fn add_namesakes(view: &View, job: &JobSpec, all: &mut Vec<After>) {
 
 #[cfg(test)]
 mod tests {
-    use model::{ArraySpec, TaskSpec};
+    use model::{ArraySpec, Ending, Outcome, TaskSpec};
     use proto::record::command::Kind;
     use proto::record::{Cancel, EndedRun, Range, SubmitJob};
 
@@ -229,7 +229,8 @@ mod tests {
 
     fn finish(world: &mut World, run: u64, ordinal: u32, code: i32) {
         world.place(run, ordinal, ordinal);
-        world.end(run, ordinal, code);
+        let exited = Outcome::from_ending(Ending::Exited { code });
+        world.end_with(run, ordinal, Outcome { started_us: 1, ..exited });
     }
 
     /// Reruns the failures of a run, and returns the runs that the rerun waits for.

@@ -101,13 +101,15 @@ impl World {
 
     /// Reports the end of an attempt.
     pub(crate) fn end(&mut self, run: u64, ordinal: u32, code: i32) {
+        self.end_with(run, ordinal, Outcome::from_ending(Ending::Exited { code }));
+    }
+
+    pub(crate) fn end_with(&mut self, run: u64, ordinal: u32, outcome: Outcome) {
         let live = self.state.run(RunId(run)).unwrap().tasks[0].live[&ordinal].clone();
         let attempt =
             self.state.run(RunId(run)).unwrap().attempt(RunId(run), 0, ordinal, live.number);
-        let ended = proto::job::AttemptEnd {
-            attempt: Some(attempt.into()),
-            outcome: Some(Outcome::from_ending(Ending::Exited { code }).into()),
-        };
+        let ended =
+            proto::job::AttemptEnd { attempt: Some(attempt.into()), outcome: Some(outcome.into()) };
         self.apply(Kind::Report(record::Report {
             node_id: vec![1; 16],
             epoch: 1,
