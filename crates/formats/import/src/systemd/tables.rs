@@ -37,9 +37,10 @@ pub(super) const SERVICE: Table = Table(&[
     taken("Type", "`oneshot`, `simple`, `exec` and `idle` are ordinary processes"),
     taken("ExecStart", "becomes the command"),
     taken(
-        "ExecCondition ExecStartPre ExecStartPost",
-        "runs in order with `ExecStart=`, in one shell script; a condition that exits above 128 fails the run",
+        "ExecCondition",
+        "runs first; a code from 1 to 128 skips the rest, and a higher one or a signal fails the run",
     ),
+    taken("ExecStartPre ExecStartPost", "runs in order with `ExecStart=`, in one shell script"),
     taken("User", "becomes `run_as`"),
     taken("Group", "must be the user's own group"),
     taken("WorkingDirectory", "becomes the working directory"),
