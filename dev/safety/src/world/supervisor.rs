@@ -132,6 +132,23 @@ impl Supervisor {
         self.followed().filter_map(|(attempt, held)| held.news(*attempt)).collect()
     }
 
+    /// The timeouts that have changed for the jobs of an earlier executor. A new one knows only those of `start`.
+    fn new_timeouts(&self, start: &Start) -> Vec<proto::job::AttemptTimeout> {
+        let timeout_ms = start.spec.as_ref().map_or(0, |spec| spec.timeout_ms);
+        let mut changed = Vec::new();
+        for item in &start.items {
+            let element = Element { run: RunId(start.run), task: start.task, index: item.index };
+            let attempt = Attempt { element, number: item.attempt };
+            if self.unfollowed.contains(&attempt)
+                && self.held[&attempt].spec.timeout_ms != timeout_ms
+            {
+                let attempt = Some(attempt.into());
+                changed.push(proto::job::AttemptTimeout { attempt, timeout_ms });
+            }
+        }
+        changed
+    }
+
     /// Queues the attempts that it has not seen yet. Returns the requests for their images, and what a
     /// processor says of those that it has.
     fn enqueue(&mut self, start: &Start) -> Vec<from_supervisor::Kind> {
@@ -203,7 +220,11 @@ impl World {
             }
             Some(to_supervisor::Kind::Start(start)) => {
                 let (first, count, seen) = (start.seq, start.items.len(), supervisor.seen);
+                let timeouts = supervisor.new_timeouts(&start);
                 let news = supervisor.enqueue(&start);
+                for timeout in timeouts {
+                    self.set_timeout(node, id, timeout);
+                }
                 self.note_told(&start);
                 for kind in news {
                     self.notify_daemon(node, kind);
