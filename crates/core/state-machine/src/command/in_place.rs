@@ -1,9 +1,10 @@
 //! After a periodic checkpoint, the next attempt takes the place of the last one.
 //!
-//! It takes nothing that its element did not have, so nothing is checked: not a hold, not a quota or a
-//! lock that was lowered meanwhile, and not a drain that lets the task run to its end.
+//! It takes nothing that its element did not have, so no limit is checked: not a hold, not a quota or a
+//! lock that was lowered meanwhile, and not a drain that lets the task run to its end. Only its GPUs may be
+//! drained or missing by now. If the node has no others, the element stays queued.
 
-use model::{NodeId, RunId, TaskPosition};
+use model::{NodeId, RunId, TaskPosition, level};
 use proto::record::{Pick, Range};
 
 use super::place;
@@ -43,6 +44,9 @@ impl Place {
         if !place::is_queued(state, context, &pick) {
             return;
         }
+        if context.level >= level::SAFE_DEFAULTS && lacks_gpus(state, self.node, run, task) {
+            return;
+        }
 
         place::assign(state, context, self.node, epoch, &pick, self.borrowed);
         crate::idle_gpus::grant(state, context, run, task, std::iter::once(ordinal));
@@ -58,6 +62,13 @@ impl Place {
             );
         }
     }
+}
+
+/// Whether a node has too few free GPUs for an element of a task.
+fn lacks_gpus(state: &State, node: NodeId, run: RunId, task: TaskPosition) -> bool {
+    let Some(node) = state.node(node) else { return true };
+    let Some(run) = state.runs.get_if_decoded(run) else { return true };
+    node.gpus_in_use.fit_count(node.gpus(), &run.spec.tasks[task as usize].counted) == 0
 }
 
 /// Lets the last assignment of a node lend what the one before it had lent.

@@ -1,7 +1,7 @@
 //! Checkpoints: what they count as, where the next attempt runs, and what it starts from.
 
-use model::{Actor, RunId, StopCause, TaskState, level};
-use proto::record::{AssignmentExtension, ExtendLeases, SetOutlastMax, command::Kind};
+use model::{Actor, Counted, RunId, StopCause, TaskState, gpus, level};
+use proto::record::{AssignmentExtension, DrainGpu, ExtendLeases, SetOutlastMax, command::Kind};
 use state_machine::{Answer, Event, Progress, TaskRun};
 
 use crate::new_cluster;
@@ -84,6 +84,28 @@ fn after_a_periodic_checkpoint_it_keeps_its_place_and_nothing_is_counted() {
         assert_eq!(world.state.node(node_id(0)).unwrap().prefetched, 1, "the other still waits");
     }
     assert_eq!(Vec::from_iter(world.state.trees()), [[10; 32]], "only the last is kept");
+}
+
+#[test]
+fn it_resumes_on_another_gpu_if_its_own_is_drained_and_never_without_one() {
+    let Kind::SubmitJob(mut submission) = submit(1, 1, 0, CHECKPOINTS) else { unreachable!() };
+    let mut job = proto::decode_job(&submission.job).unwrap();
+    job.tasks[0].counted = Counted::of_gpus(gpus::WHOLE);
+    submission.job = proto::encode_job(&job);
+    let mut world = new_cluster();
+    world.apply(register(0, 0, 1), (1, 1));
+    world.apply(Kind::SubmitJob(submission), (1, 1));
+    put(&mut world, 0, false);
+    ends(&mut world, 0, 0);
+
+    for (gpu, expected) in [(0, vec![1]), (1, vec![])] {
+        let drain = DrainGpu { node_id: node_id(0).to_bytes(), gpu, ..Default::default() };
+        world.apply(Kind::DrainGpu(drain), (1, 1));
+        ends(&mut world, 0, STORED);
+        let assigned = &world.state.node(node_id(0)).unwrap().assigned;
+        assert_eq!(Vec::from_iter(assigned.values().flat_map(|at| at.gpus.iter())), expected);
+    }
+    assert_eq!(task(&world).queued.len(), 1);
 }
 
 #[test]
