@@ -41,11 +41,6 @@ fn every_response_is_documented() {
         # all of it can be described.
         [checks.positive_data_acceptance]
         expected-statuses = ["2xx", "3xx", 404, 409, 410, 422]
-
-        # Any bytes are a file, also those that the generator means as not binary.
-        [[operations]]
-        include-operation-id = "upload_files"
-        checks.negative_data_rejection.enabled = false
     "#;
     std::fs::write(&config, known.replace("TOKEN", node.token().trim())).unwrap();
     let shown = Command::new(python("strangers"))
