@@ -92,6 +92,7 @@ impl<'a> Nodes<'a> {
                 cluster.prefetching.insert(node);
             }
             let is_periodic = outcome.is_checkpointed() && placed.live.stop.is_none();
+            let may_wait = is_periodic && has_lost_gpu(cluster, node, seq);
             let is_out_of_memory = outcome.exceeded_memory();
             if outcome.is_unreachable() {
                 cluster.note("starts that were given up");
@@ -100,7 +101,7 @@ impl<'a> Nodes<'a> {
             let end = AttemptEnd { attempt: Some(attempt.into()), outcome: Some(outcome.into()) };
             cluster.commit(Kind::Report(Report { ends: vec![end], ..report(cluster, node) }));
 
-            if is_periodic {
+            if is_periodic && !may_wait {
                 cluster.note("periodic checkpoints");
                 check_goes_on(attempt, &cluster.events[before..])?;
             }
@@ -215,6 +216,13 @@ pub(crate) fn reboot(cluster: &mut Cluster) {
             cluster.restart(id);
         }
     }
+}
+
+/// Whether an assignment holds a GPU that its next attempt cannot get, since that is drained or missing.
+fn has_lost_gpu(cluster: &Cluster, node: NodeId, seq: u64) -> bool {
+    let Some(node) = cluster.state().node(node) else { return false };
+    let usable = Vec::from_iter(node.gpus().usable_for(model::gpus::WHOLE));
+    node.assigned.get(&seq).is_some_and(|at| at.gpus.iter().any(|gpu| !usable.contains(&gpu)))
 }
 
 /// A periodic checkpoint is followed by the next attempt at once, and ends nothing else.
